@@ -47,6 +47,8 @@ def test_a_job_is_moved_and_edited_once_and_keeps_its_id(node):
     assert queue.post("jobs/0-0/replace", delay=7200)["job"] == "0-1"
     assert queue.failure("jobs/0-0/replace", delay=7200) == REPLACED
     assert show(queue, "0-0")["replaced_by"] == "0-1"
+    assert "replaced by 0-1" in node.run("queue", "job", queue.name, "0-0").stdout
+    assert json.loads(node.run("queue", "job", queue.name, "0-0", "--json").stdout)["replaced_by"] == "0-1"
     moved = show(queue, "id:one")
     assert (moved["job"], moved["record"]["key"], moved["record"]["value"]) == ("0-1", "k", "old")
     assert moved["due"] >= old["due"] + 3_600_000

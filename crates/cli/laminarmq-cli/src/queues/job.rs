@@ -73,6 +73,9 @@ pub(super) async fn show(args: &JobArgs) -> Result<(), Failure> {
         for (label, value) in lines(&report) {
             out.line(format_args!("{label:12}{}", human::or_dash(value)))?;
         }
+        if let Some(new) = report.replaced_by {
+            out.line(format_args!("replaced by {new}"))?;
+        }
     }
     out.flush()
 }
@@ -152,20 +155,20 @@ fn check_complete(cancellation: &Cancellation) -> Result<(), Failure> {
     Ok(())
 }
 
-fn report_json(
-    queue: &str,
-    JobReport {
-        job, has_record, ..
-    }: &JobReport,
-) -> Value {
-    if *has_record {
+fn report_json(queue: &str, report: &JobReport) -> Value {
+    let job = &report.job;
+    let mut json = if report.has_record {
         job_json(queue, job)
     } else {
         state_json(
             json!({ "topic": queue, "partition": job.partition, "offset": job.record.offset }),
             job,
         )
+    };
+    if let Some(new) = report.replaced_by {
+        json["replaced_by"] = new.to_string().into();
     }
+    json
 }
 
 fn lines(
