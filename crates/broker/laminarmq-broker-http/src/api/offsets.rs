@@ -136,11 +136,14 @@ pub(super) async fn reset(
         planned.apply(&admin).await?;
     }
     let shown = planned.shown();
-    let changes = shown.offsets.iter().map(|(&partition, &(from, to))| OffsetChange {
-        partition,
-        from,
-        to,
-    });
+    let changes = shown
+        .offsets
+        .iter()
+        .map(|(&partition, &(from, to))| OffsetChange {
+            partition,
+            from,
+            to,
+        });
     Ok(Json(ResetOffsets {
         partitions: changes.collect(),
         skipped: planned.skipped(),

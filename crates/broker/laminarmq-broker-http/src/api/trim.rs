@@ -77,7 +77,9 @@ pub(super) async fn handle(
         partitions: changes.collect(),
         blocked_partitions: planned.blocked.keys().copied().collect(),
         unfinished_jobs: planned.jobs,
-        plan: given.dry_run.then(|| plan::encode(&change, &planned.extent())),
+        plan: given
+            .dry_run
+            .then(|| plan::encode(&change, &planned.extent())),
     }))
 }
 
