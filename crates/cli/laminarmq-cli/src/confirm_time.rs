@@ -2,14 +2,13 @@
 
 use clap::Args;
 use laminarmq_client::{Client, Node};
-use laminarmq_control::messages::{ClockReport, ControlError, Request};
+use laminarmq_control::messages::{ClockReport, Request};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
 use serde_json::json;
 
 use super::backup::time_text;
-use super::brokers::control;
 use super::confirm::ConfirmArgs;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs, disks};
@@ -87,8 +86,7 @@ fn plan(listed: &[Listed]) -> Page {
 }
 
 async fn confirm(client: &Client, node: &Node) -> Result<(), Failure> {
-    let result: Result<(), ControlError> =
-        control::call(client, &node.address, &Request::ConfirmTime).await;
+    let result = client.control_at(node, &Request::ConfirmTime).await;
     result.map_err(|error| {
         Failure::failed(format_args!(
             "cannot confirm the time of node {}: {error}",

@@ -1,16 +1,15 @@
 //! `laminarmq cluster connections`: the clients that are connected to each node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laminarmq_client::{ClientOptions, Node};
-use laminarmq_control::messages::{ClientConnection, ConnectionPage, ControlError, Request};
+use futures_util::future::join_all;
+use laminarmq_client::{Client, ClientError, Node};
+use laminarmq_control::messages::{ClientConnection, ConnectionPage, Request};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::human::elapsed;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::brokers::control;
@@ -28,25 +27,12 @@ id and software themselves. IN and OUT are the bytes that the node has received 
 /// The reason why the connections of a node are missing.
 #[derive(Debug, thiserror::Error)]
 enum ListError {
-    #[error("{0}")]
-    Unavailable(String),
-    #[error("{0}")]
-    Denied(String),
+    #[error(transparent)]
+    Request(#[from] ClientError),
     #[error("no response within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("its address leads to node {0}")]
     OtherNode(i32),
-}
-
-impl From<ControlError> for ListError {
-    fn from(error: ControlError) -> Self {
-        match error {
-            ControlError::Unavailable(reason) | ControlError::Refused(reason) => {
-                Self::Unavailable(reason)
-            }
-            ControlError::Denied(reason) => Self::Denied(reason),
-        }
-    }
 }
 
 pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Failure> {
@@ -59,11 +45,14 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
     let nodes = client.cluster().await?.nodes;
     let mut connections = Vec::new();
     let mut gaps = Gaps::default();
-    for (node, listed) in list_all(nodes, client.options()).await {
+    let lists = join_all(nodes.iter().map(|node| list_briefly(&client, node))).await;
+    for (node, listed) in nodes.iter().map(|node| node.id).zip(lists) {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
             // All nodes have the same users and ACLs.
-            Err(ListError::Denied(reason)) => return Err(Failure::failed(reason)),
+            Err(ListError::Request(error)) if error.is_denied() => {
+                return Err(Failure::failed(error));
+            }
             Err(error) => gaps.node(node, &error),
         }
     }
@@ -77,29 +66,20 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
     gaps.report("the list is incomplete")
 }
 
-/// Asks all nodes concurrently, each for at most the timeout of a query.
-async fn list_all(
-    nodes: Vec<Node>,
-    options: &ClientOptions,
-) -> BTreeMap<i32, Result<Vec<ClientConnection>, ListError>> {
-    let mut asking = JoinSet::new();
-    for node in nodes {
-        let (options, patience) = (options.clone(), options.query_timeout);
-        asking.spawn(async move {
-            let listed = timeout(patience, list(&options, &node)).await;
-            (node.id, listed.unwrap_or(Err(ListError::Timeout(patience))))
-        });
-    }
-    asking.join_all().await.into_iter().collect()
+/// Waits for at most the timeout of a query.
+async fn list_briefly(client: &Client, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
+    let patience = client.options().query_timeout;
+    let listed = timeout(patience, list(client, node)).await;
+    listed.unwrap_or(Err(ListError::Timeout(patience)))
 }
 
 /// Returns the connections of a node, oldest first.
-async fn list(options: &ClientOptions, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
+async fn list(client: &Client, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
     let mut connections = Vec::new();
     let mut before = None;
     loop {
         let request = Request::Connections { before };
-        let page: ConnectionPage = control::call_with(options, &node.address, &request).await?;
+        let page: ConnectionPage = client.control_at(node, &request).await?;
         if page.node != node.id {
             return Err(ListError::OtherNode(page.node));
         }

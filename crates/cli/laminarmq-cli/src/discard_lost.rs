@@ -10,7 +10,6 @@ use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
-use super::brokers::control;
 use super::confirm::ConfirmArgs;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs, disks, moves};
@@ -145,7 +144,7 @@ async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
                 loss: Some(lost.loss),
                 partitions: partitions.iter().copied().collect(),
             };
-            let result = control::call::<()>(client, &node.address, &request).await;
+            let result = client.control_at::<()>(node, &request).await;
             result.map_err(|error| {
                 let topic = &lost.topic;
                 let node = node.id;

@@ -2,43 +2,22 @@
 
 use super::gaps::Gaps;
 use laminarmq_text::failure::Failure;
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use laminarmq_client::{Client, Node};
+use futures_util::future::join_all;
+use laminarmq_client::{Client, ClientError, Node};
 use laminarmq_control::health::NodeReport;
-use laminarmq_control::messages::{ControlError, Request};
-use serde::de::DeserializeOwned;
-use tokio::task::JoinSet;
+use laminarmq_control::messages::Request;
 
 use super::brokers::control;
 
-/// The response of each node.
-pub(super) type Reports = BTreeMap<i32, Result<NodeReport, ControlError>>;
-
-pub(super) async fn reports(client: &Client, nodes: &[Node]) -> Reports {
-    ask_each(client, nodes, &Request::Health).await
-}
-
-/// Sends a request to all of these nodes at the same time.
-pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
+/// Asks these nodes at the same time, and returns their responses in the same order.
+pub(super) async fn reports(
     client: &Client,
     nodes: &[Node],
-    request: &Request,
-) -> BTreeMap<i32, Result<T, ControlError>> {
-    let mut asking = JoinSet::new();
-    for node in nodes {
-        let client = client.clone();
-        let node = node.clone();
-        let request = request.clone();
-        asking.spawn(async move {
-            (
-                node.id,
-                control::call(&client, &node.address, &request).await,
-            )
-        });
-    }
-    asking.join_all().await.into_iter().collect()
+) -> Vec<Result<NodeReport, ClientError>> {
+    let request = Request::Health;
+    join_all(nodes.iter().map(|node| client.control_at(node, &request))).await
 }
 
 /// The reports of all nodes that respond, for a command that acts on their `subject`. It fails if the caller lacks the right.
@@ -48,13 +27,13 @@ pub(super) async fn permitted_reports(
 ) -> Result<(Vec<(Node, NodeReport)>, Gaps), Failure> {
     control::require(client, &format!("report {subject}")).await?;
     let nodes = client.cluster().await?.nodes;
-    let mut results = reports(client, &nodes).await;
+    let results = reports(client, &nodes).await;
     let mut found = Vec::new();
     let mut gaps = Gaps::default();
-    for node in nodes {
-        match results.remove(&node.id).expect("each node was asked") {
+    for (node, result) in nodes.into_iter().zip(results) {
+        match result {
             Ok(report) => found.push((node, report)),
-            Err(ControlError::Denied(reason)) => return Err(Failure::failed(reason)),
+            Err(error) if error.is_denied() => return Err(Failure::failed(error)),
             Err(error) => gaps.node(node.id, &error),
         }
     }

@@ -1,7 +1,6 @@
 //! Warns after a deletion that has not got its restore point.
 
 use std::collections::BTreeSet;
-use std::slice;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -10,8 +9,6 @@ use laminarmq_control::backup::BackupRequest;
 use laminarmq_control::messages::Request;
 use laminarmq_text::output;
 use tokio::time::timeout;
-
-use crate::disks;
 
 /// A node that hangs delays the command by at most this time.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -46,16 +43,7 @@ async fn ask_nodes(client: &Client, duration: Duration) -> Option<BTreeSet<Strin
     let within = duration + (clock::now() - began) + WAIT_MAX;
     let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
     let request = Request::Backup(BackupRequest::MissedPoints { within_ms });
-    let asks = nodes.iter().map(|node| {
-        timeout(
-            WAIT_MAX,
-            disks::ask_each::<Vec<String>>(client, slice::from_ref(node), &request),
-        )
-    });
-    let responses = join_all(asks).await.into_iter().flatten();
-    Some(
-        responses
-            .flat_map(|response| response.into_values().flatten().flatten())
-            .collect(),
-    )
+    let ask = |node| timeout(WAIT_MAX, client.control_at::<Vec<String>>(node, &request));
+    let in_time = join_all(nodes.iter().map(ask)).await.into_iter().flatten();
+    Some(in_time.filter_map(Result::ok).flatten().collect())
 }

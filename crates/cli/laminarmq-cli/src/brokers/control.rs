@@ -4,7 +4,7 @@ use laminarmq_admin::Admin;
 pub(crate) use laminarmq_admin::decode_control as decode;
 use laminarmq_client::control::exchange;
 pub(crate) use laminarmq_client::control::unanswered;
-use laminarmq_client::{BrokerAddress, ClientError, ClientOptions};
+use laminarmq_client::{BrokerAddress, ClientError};
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
@@ -29,20 +29,11 @@ pub(crate) async fn require(admin: &Admin, action: &str) -> Result<(), Failure> 
     Err(failure.hint(error.hint().unwrap_or_default()))
 }
 
-/// Sends a request to one node, once.
+/// Sends a request to an address, once, without checking that the cluster takes it.
 pub(crate) async fn call<T: DeserializeOwned>(
     admin: &Admin,
     node: &BrokerAddress,
     request: &Request,
 ) -> Result<T, ControlError> {
-    call_with(admin.options(), node, request).await
-}
-
-/// As [`call`], without a client.
-pub(crate) async fn call_with<T: DeserializeOwned>(
-    options: &ClientOptions,
-    node: &BrokerAddress,
-    request: &Request,
-) -> Result<T, ControlError> {
-    decode(node, &exchange(options, node, request).await?)
+    decode(node, &exchange(admin.options(), node, request).await?)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_admin::positions;
 use laminarmq_client::{Client, Node, Topic, clock};
-use laminarmq_control::messages::{ControlError, CorruptReplica, Request, is_internal};
+use laminarmq_control::messages::{CorruptReplica, Request, is_internal};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
@@ -178,11 +178,11 @@ impl Subject {
 
     /// Returns the partitions that have corrupt replicas, and the error of a node that has not responded.
     async fn look(&self) -> (BTreeMap<i32, Corrupt<'_>>, Option<String>) {
-        let mut reports = disks::reports(&self.client, &self.nodes).await;
+        let reports = disks::reports(&self.client, &self.nodes).await;
         let mut corrupt = BTreeMap::<_, Corrupt<'_>>::new();
         let mut silent = None;
-        for node in &self.nodes {
-            let replicas = match reports.remove(&node.id).expect("each node was asked") {
+        for (node, report) in self.nodes.iter().zip(reports) {
+            let replicas = match report {
                 Ok(report) => Vec::from_iter(report.corrupt().cloned()),
                 Err(error) => {
                     silent = Some(format!(
@@ -283,12 +283,13 @@ async fn discard_segment(
         partition: leader.partition,
         fingerprint: leader.fingerprint,
     };
-    match control::call::<()>(client, &node.address, &request).await {
+    match client.control_at(node, &request).await {
         Ok(()) => Ok(None),
-        Err(ControlError::Unavailable(reason)) => Ok(Some(reason)),
-        Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => Err(Failure::failed(
-            format_args!("partition {}: {reason}", leader.partition),
-        )),
+        Err(error) if error.retriable() => Ok(Some(error.to_string())),
+        Err(error) => Err(Failure::failed(format_args!(
+            "partition {}: {error}",
+            leader.partition
+        ))),
     }
 }
 
