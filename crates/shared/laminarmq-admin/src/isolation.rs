@@ -1,22 +1,25 @@
 //! Isolation levels.
 
-/// The records of transactions that a consumer receives.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+/// The records of transactions that are read.
+// The variants have plain comments, so that OpenAPI lists them as the values of one string.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Isolation {
-    /// Only those of committed transactions. A partition ends at its last stable offset, before the first transaction
-    /// that is still open.
+    // Also those of aborted and open transactions. A partition ends at its high watermark.
+    ReadUncommitted = 0,
+    // Only those of committed transactions. A partition ends at its last stable offset, before the first transaction
+    // that is still open.
     #[default]
-    ReadCommitted,
-    /// Also those of aborted and open transactions. A partition ends at its high watermark.
-    ReadUncommitted,
+    ReadCommitted = 1,
 }
 
 impl Isolation {
     /// The value in the protocol.
     pub const fn number(self) -> i8 {
-        match self {
-            Self::ReadUncommitted => 0,
-            Self::ReadCommitted => 1,
-        }
+        self as i8
     }
 }

@@ -14,7 +14,6 @@ mod health;
 mod history;
 mod import;
 mod invalid_input;
-mod isolation;
 mod mirrors;
 mod moves;
 mod nodes;

@@ -4,12 +4,11 @@
 
 use super::call::Call;
 use super::gateway::{ByPartition, LeaderQuery, all};
-use super::isolation::Isolation;
 use super::problem::Problem;
 use super::read::fetch::{Scan, Source};
 use axum::http::StatusCode;
 use laminarmq_admin::positions::Records;
-use laminarmq_admin::{ClientError, Reply};
+use laminarmq_admin::{ClientError, Isolation, Reply};
 use laminarmq_broker_node::cluster::control::ControlError;
 use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
 use laminarmq_broker_services::security::access::{Topic, op};
@@ -89,7 +88,7 @@ impl LeaderQuery for OffsetAt {
             .collect();
         ListOffsetsRequest {
             replica_id: -1,
-            isolation_level: self.1 as i8,
+            isolation_level: self.1.number(),
             topics: vec![ListOffsetsTopic {
                 name: topic.topic.name.clone(),
                 partitions,
@@ -221,12 +220,8 @@ impl Records for Call {
         topic: &'a str,
         partitions: Vec<(i32, Bounds)>,
         count: i64,
-        isolation: laminarmq_admin::Isolation,
+        isolation: Isolation,
     ) -> Reply<'a, BTreeMap<i32, i64>> {
-        let isolation = match isolation {
-            laminarmq_admin::Isolation::ReadCommitted => Isolation::ReadCommitted,
-            laminarmq_admin::Isolation::ReadUncommitted => Isolation::ReadUncommitted,
-        };
         Box::pin(async move {
             let image = self.node().image().topic(topic).cloned();
             let image = image.ok_or_else(|| ClientError::NoSuchTopic(topic.to_owned()))?;

@@ -6,9 +6,9 @@ use super::page::Outlet;
 use super::record::{Found, size};
 use crate::api::call::Call;
 use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
-use crate::api::isolation::Isolation;
 use crate::api::problem::Problem;
 use axum::http::StatusCode;
+use laminarmq_admin::Isolation;
 use laminarmq_broker_node::base::budget::{ALLOWANCE_BYTES, Reservation};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::limits::api::{
@@ -230,7 +230,7 @@ impl LeaderQuery for Fetch {
             max_wait_ms: i32::try_from(self.wait.as_millis()).expect("some seconds"),
             min_bytes: 1,
             max_bytes,
-            isolation_level: self.isolation as i8,
+            isolation_level: self.isolation.number(),
             topics: vec![FetchTopic {
                 topic_id: topic.topic.id,
                 partitions: partitions.collect(),

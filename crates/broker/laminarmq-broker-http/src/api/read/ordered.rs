@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use laminarmq_admin::Isolation;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_query::merge::{Limits, Merge, Order};
 use laminarmq_query::{Bounds, Position};
@@ -10,7 +11,6 @@ use laminarmq_query::{Bounds, Position};
 use super::fetch::{Scan, Source};
 use super::page::Page;
 use super::reader::Reader;
-use crate::api::isolation::Isolation;
 use crate::api::positions::OffsetAt;
 use crate::api::problem::Problem;
 use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES};

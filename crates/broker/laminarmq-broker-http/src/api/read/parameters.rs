@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laminarmq_admin::Isolation;
 use laminarmq_metadata::TopicImage;
 use laminarmq_query::merge::Order;
 use laminarmq_query::{Case, FieldCondition, Filter, Keys, Position, Search};
@@ -14,7 +15,6 @@ use super::cursor::Cursor;
 use super::fetch::Source;
 use super::reader::Beginning;
 use crate::api::call::partitions;
-use crate::api::isolation::Isolation;
 use crate::api::parameters::either;
 use crate::api::positions::GivenPosition;
 use crate::api::problem::Problem;

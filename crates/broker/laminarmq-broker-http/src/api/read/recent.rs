@@ -1,7 +1,7 @@
 //! The newest records of the partitions that have live readers.
 
 use super::record::Found;
-use crate::api::isolation::Isolation;
+use laminarmq_admin::Isolation;
 use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::limits::api::TAIL_BYTES;
 use laminarmq_kafka::Uuid;
