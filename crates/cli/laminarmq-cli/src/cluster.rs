@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use laminarmq_client::{ClientError, Cluster, DiskUsage, FeatureLevels, Node, Topic};
+use laminarmq_admin::{Cluster, DiskUsage, FeatureLevels};
+use laminarmq_client::{ClientError, Node, Topic};
 use laminarmq_control::messages::{Description, NodeState};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};

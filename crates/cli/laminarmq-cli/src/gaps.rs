@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use laminarmq_client::{ClientError, Coverage};
+use laminarmq_admin::Coverage;
+use laminarmq_client::ClientError;
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
 

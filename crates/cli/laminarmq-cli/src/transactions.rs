@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use laminarmq_client::{Abort, TransactionCoordinator, TransactionPhase, clock};
+use laminarmq_admin::{Abort, TransactionCoordinator, TransactionPhase};
+use laminarmq_client::clock;
 use laminarmq_control::health;
 use laminarmq_kafka::messages::describe_transactions::TransactionState;
 use laminarmq_text::failure::Failure;

@@ -59,12 +59,10 @@ pub use consumer::{
 };
 pub use group::{Heartbeats, Member};
 pub use laminarmq_admin::{
-    Abort, AnnotatedOffsets, BrokerAddress, CLIENT_ID, Channel, Checkpoint, ClientError,
-    ClientOptions, Cluster, Committer, Coordinator, Coverage, DescribedGroup, DescribedMember,
-    Disconnect, DiskSpace, DiskUsage, FeatureLevels, Isolation, ListedGroup, Login, Missing, Moves,
-    NewTopic, Node, OpenTransactions, OtherProtocol, Resource, Right, SHARE, SecretSource,
-    Security, SecurityError, Setting, SettingChange, SettingSource, ShareOffsets, Tls, Topic,
-    TopicOffsets, TransactionCoordinator, TransactionPhase, clock,
+    AnnotatedOffsets, BrokerAddress, CLIENT_ID, Checkpoint, ClientError, ClientOptions, Committer,
+    Coordinator, Isolation, Login, Missing, NewTopic, Node, OtherProtocol, Resource, Right, SHARE,
+    SecretSource, Security, SecurityError, Setting, SettingChange, SettingSource, Tls, Topic,
+    TopicOffsets, clock,
 };
 pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use producer::{

@@ -150,12 +150,6 @@ impl BrokerFailure {
     pub fn is_lost_file(&self) -> bool {
         self.kind == FailureKind::LostFile
     }
-
-    /// Whether the whole data directory has disappeared. The next start would create a new one.
-    #[must_use]
-    pub fn is_lost_directory(&self) -> bool {
-        self.kind == FailureKind::LostDirectory
-    }
 }
 
 /// The error and its sources, including the payloads of I/O errors, which `source` skips.

@@ -1,8 +1,9 @@
 //! `laminarmq group delete`.
 
 use clap::Args;
+use laminarmq_admin::ListedGroup;
 use laminarmq_admin::groups::plan_deletion;
-use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
+use laminarmq_client::{Client, ClientError, Coordinator};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use laminarmq_client::{Channel, Client, ClientError, Isolation, Landmark, Right};
+use laminarmq_admin::Channel;
+use laminarmq_client::{Client, ClientError, Isolation, Landmark, Right};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{AbortFilter, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};

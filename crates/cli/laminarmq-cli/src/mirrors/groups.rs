@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{
-    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, ListedGroup, SHARE,
-};
+use laminarmq_admin::ListedGroup;
+use laminarmq_client::{AnnotatedOffsets, Client, ClientError, Committer, Coordinator, SHARE};
 use laminarmq_control::mirrors::{CLIENT_ID, Remark};
 use laminarmq_kafka::ErrorCode;
 

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{Channel, Evidence, clock};
+use laminarmq_admin::Channel;
+use laminarmq_client::{Evidence, clock};
 use laminarmq_control::mirrors::{
     AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState, Step,
 };

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use laminarmq_admin::DiskUsage;
 use laminarmq_admin::topics::{usage_of_partitions, usage_of_topics};
-use laminarmq_client::{Client, ClientError, DiskUsage, Missing, Setting, SettingChange, clock};
+use laminarmq_client::{Client, ClientError, Missing, Setting, SettingChange, clock};
 use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;

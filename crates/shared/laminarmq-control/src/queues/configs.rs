@@ -14,7 +14,6 @@ pub const BYTES_MAX: &str = "retention.bytes";
 pub const HELD_MAX: &str = "queue.held.max";
 pub const ID_WINDOW: &str = "queue.id.window.ms";
 pub const PAUSED: &str = "queue.paused";
-pub const FORMER_NAMES: &str = "queue.former.names";
 
 pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 pub const BACKOFF: &str = "share.retry.backoff.ms";

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use laminarmq_admin::{DescribedGroup, ListedGroup, ShareOffsets};
 use laminarmq_client::{
-    AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, DescribedGroup, ListedGroup,
-    SHARE, ShareOffsets, TopicOffsets,
+    AnnotatedOffsets, CLIENT_ID, Client, ClientError, Coordinator, SHARE, TopicOffsets,
 };
 use laminarmq_control::mirrors::MirrorView;
 use laminarmq_kafka::ErrorCode;

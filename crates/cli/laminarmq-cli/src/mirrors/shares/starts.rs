@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use laminarmq_client::{
-    CLIENT_ID, Client, ClientError, Coordinator, Missing, ShareOffsets, TopicOffsets,
-};
+use laminarmq_admin::ShareOffsets;
+use laminarmq_client::{CLIENT_ID, Client, ClientError, Coordinator, Missing, TopicOffsets};
 use laminarmq_control::mirrors::{self, Remark};
 
 use super::{Scope, Starts};
