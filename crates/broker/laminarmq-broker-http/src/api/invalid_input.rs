@@ -66,8 +66,7 @@ fn explain(path: &serde_path_to_error::Path, message: &str) -> String {
         return format!("{path} {reason}");
     }
     let message = message.replace('`', "\"");
-    // The message for an unknown field has its name.
-    if path.iter().len() == 0 || message.starts_with("unknown field") {
+    if path.iter().len() == 0 {
         message
     } else {
         format!("{path}: {message}")
