@@ -164,10 +164,7 @@ async fn handle(
             dry_run,
         } => alter_replication(context, &topic, replicas.into(), dry_run).await?,
         Request::ApiAddress => json!(context.node.clients.api_address),
-        Request::EndSession { expires_ms } => {
-            let ended = sessions::end(context, expires_ms);
-            json!(ended.map_err(|error| ControlError::Unavailable(error.to_string()))?)
-        }
+        Request::EndSession { expires_ms } => end_session(context, expires_ms)?,
         Request::Health => json!(monitoring::report(context, describe()?).await),
         Request::Discard {
             topic,
@@ -193,6 +190,13 @@ async fn handle(
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
     };
     Ok(control::frame(&[], &Ok::<_, ControlError>(value)))
+}
+
+fn end_session(context: RequestContext<'_>, expires_ms: i64) -> Result<Value, ControlError> {
+    let ended = sessions::end(context, expires_ms);
+    Ok(json!(ended.map_err(|error| ControlError::Unavailable(
+        error.to_string()
+    ))?))
 }
 
 async fn alter_replication(
