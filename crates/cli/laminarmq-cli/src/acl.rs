@@ -5,7 +5,7 @@ mod delete;
 mod explain;
 mod list;
 pub(super) mod rule;
-mod selection;
+pub(super) mod selection;
 
 use clap::Subcommand;
 use laminarmq_admin::spread::Nodes;

@@ -12,6 +12,7 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
+use super::apply::export::{self, ExportArgs};
 use super::confirm_time::{self, ConfirmTimeArgs};
 use super::demo::{self, DemoArgs};
 use super::discard_lost::{self, DiscardLostArgs};
@@ -54,6 +55,9 @@ pub(super) enum ClusterCommand {
     /// List the connections of clients to each node
     #[command(after_help = connections::EXAMPLES, alias = "clients")]
     Connections(ClusterArgs),
+    /// Print the topics, queues, users and rights as a file for `laminarmq apply`
+    #[command(after_help = export::EXAMPLES)]
+    Export(Box<ExportArgs>),
     /// Move all partitions away from a node
     #[command(after_help = membership::DRAIN_EXAMPLES)]
     Drain(NodeArgs),
@@ -126,7 +130,7 @@ impl ClusterCommand {
             Self::Rebalance(args) => args.json.json,
             Self::Token(args) => args.json(),
             Self::Ca(args) => args.json(),
-            Self::Demo(_) => false,
+            Self::Demo(_) | Self::Export(_) => false,
         }
     }
 }
@@ -143,6 +147,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
             .await
         }
         ClusterCommand::Connections(args) => connections::run(&args.brokers, args.json).await,
+        ClusterCommand::Export(args) => export::run(&args).await,
         ClusterCommand::Drain(args) => membership::leave(&args, NodeState::Draining).await,
         ClusterCommand::Remove(args) => membership::leave(&args, NodeState::Leaving).await,
         ClusterCommand::Rebalance(args) => membership::rebalance(&args).await,

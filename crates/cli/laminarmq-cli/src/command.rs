@@ -9,8 +9,8 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::{
-    acl, backup, cluster, consume, group, mirrors, produce, profile, queues, quota, schema, topic,
-    transactions, user,
+    acl, apply, backup, cluster, consume, group, mirrors, produce, profile, queues, quota, schema,
+    topic, transactions, user,
 };
 
 #[derive(Debug, Subcommand)]
@@ -34,6 +34,9 @@ pub enum ClientCommand {
     /// Show the nodes of the cluster, its health, disks and clients
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Make the topics, queues, schemas, users and rights what files declare
+    #[command(after_help = apply::EXAMPLES)]
+    Apply(Box<apply::ApplyArgs>),
     /// Check the continuous backup, and manage its restore points
     #[command(subcommand, alias = "backups")]
     Backup(Box<backup::BackupCommand>),
@@ -80,6 +83,7 @@ impl ClientCommand {
             Self::Queue(command) => command.json(),
             Self::Transaction(command) => command.json(),
             Self::Cluster(command) => command.json(),
+            Self::Apply(args) => args.json.json,
             Self::Backup(command) => command.json(),
             Self::Mirror(command) => command.json(),
             Self::Produce(args) => args.json.json,
@@ -99,6 +103,7 @@ impl ClientCommand {
             Self::Queue(command) => with_stack_for_schemas(|| queues::run(*command)),
             Self::Transaction(command) => on_client_runtime(transactions::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
+            Self::Apply(args) => with_stack_for_schemas(|| apply::run(args)),
             Self::Backup(command) => on_client_runtime(backup::run(*command)),
             Self::Mirror(command) => on_client_runtime(mirrors::run(*command)),
             Self::Produce(args) => with_stack_for_schemas(|| produce::run(args)),
@@ -116,10 +121,16 @@ impl ClientCommand {
 fn with_stack_for_schemas<Work: Future<Output = Result<(), Failure>>>(
     command: impl FnOnce() -> Work + Send + 'static,
 ) -> Result<(), Failure> {
+    on_stack_for_schemas(|| on_client_runtime(command()))
+}
+
+pub(crate) fn on_stack_for_schemas<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
     let thread = thread::Builder::new()
         .name(String::from("command"))
         .stack_size(STACK_BYTES)
-        .spawn(|| on_client_runtime(command()))
+        .spawn(work)
         .map_err(|error| {
             Failure::failed(format_args!("cannot start a thread: {error}"))
                 .hint("check the limits of threads and memory")

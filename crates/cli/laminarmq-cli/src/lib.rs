@@ -9,6 +9,7 @@
 
 mod acl;
 mod age_limit;
+mod apply;
 mod authority;
 pub mod backup;
 pub mod bench;
@@ -62,10 +63,11 @@ mod user;
 pub mod values;
 mod watch;
 
+pub use apply::start::StartFile;
 use brokers::BrokerArgs;
 pub use brokers::uses_default_address;
-use command::on_client_runtime;
 pub use command::{ClientCommand, JsonArgs};
+use command::{on_client_runtime, on_stack_for_schemas};
 pub use data_dirs::DataDirs;
 pub use login::{Properties, jaas};
 pub use queues::guard;

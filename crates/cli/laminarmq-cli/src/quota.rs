@@ -1,6 +1,6 @@
 //! `laminarmq quota`: limits of bytes and requests, for users and client ids.
 
-mod entity;
+pub(super) mod entity;
 
 use clap::{Args, Subcommand};
 use laminarmq_admin::quotas::{self, CONSUME, PRODUCE, Quota, REQUESTS};
@@ -16,6 +16,38 @@ use crate::values::quantity;
 
 /// The protocol has floats, which are exact up to here.
 const BYTES_MAX: u64 = 1 << 53;
+
+/// What a quota can limit.
+#[derive(Clone, Copy)]
+pub(super) struct Limit {
+    pub(super) flag: &'static str,
+    /// In Kafka's protocol.
+    pub(super) name: &'static str,
+    pub(super) parse: fn(&str) -> Result<f64, String>,
+    /// The reverse of `parse`.
+    pub(super) print: fn(f64) -> String,
+}
+
+pub(super) const LIMITS: [Limit; 3] = [
+    Limit {
+        flag: "produce",
+        name: PRODUCE,
+        parse: parse_byte_rate,
+        print: exact_byte_rate,
+    },
+    Limit {
+        flag: "consume",
+        name: CONSUME,
+        parse: parse_byte_rate,
+        print: exact_byte_rate,
+    },
+    Limit {
+        flag: "request-percent",
+        name: REQUESTS,
+        parse: parse_percent,
+        print: |percent| percent.to_string(),
+    },
+];
 
 const SET_EXAMPLES: &str = "\
 Examples:
@@ -254,6 +286,11 @@ fn parse_byte_rate(text: &str) -> Result<f64, String> {
         bytes @ ..=BYTES_MAX => Ok(bytes as f64),
         _ => Err(format!("`{text}` is too large")),
     }
+}
+
+fn exact_byte_rate(rate: f64) -> String {
+    let whole = rate.to_string().parse();
+    whole.map_or_else(|_| rate.to_string(), quantity::exact_bytes)
 }
 
 fn parse_percent(text: &str) -> Result<f64, String> {

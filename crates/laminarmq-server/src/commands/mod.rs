@@ -39,8 +39,9 @@ Examples:
 
 `laminarmq COMMAND --help` shows the flags of a command and examples.
 Everyday commands of kcat, rpk and Kafka's scripts work too: `laminarmq kafka-topics --list`.
-Exit codes: 0 success, 1 failed or incomplete, 2 usage error. If nodes are down, commands show the
-data of the others, and name the missing parts on stderr.";
+Exit codes: 0 success, 1 failed or incomplete, 2 usage error, 3 `apply --check` has found a
+difference. If nodes are down, commands show the data of the others, and name the missing parts on
+stderr.";
 
 /// A distributed message queue: start a broker, write records, read records
 #[derive(Debug, Parser)]

@@ -26,6 +26,8 @@ pub(crate) struct ServeSettings {
     pub(super) reads_kafka_variables: bool,
     pub(crate) has_retention_of_kafka: bool,
     pub(super) kafka_file: Option<PathBuf>,
+    /// The file or directory of `--apply`.
+    pub(crate) declarations: Option<PathBuf>,
     pub(crate) log_filter: LogFilter,
     pub(crate) log_format: LogFormat,
     /// Converted to `broker.cluster` after all settings are known.
@@ -59,6 +61,7 @@ impl Default for ServeSettings {
             reads_kafka_variables: false,
             has_retention_of_kafka: false,
             kafka_file: None,
+            declarations: None,
             log_filter: LogFilter::default(),
             log_format: LogFormat::Text,
             cluster: ClusterSettings::default(),
@@ -508,6 +511,12 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Topics that each start creates if they are missing, such as orders:3; the policy is their cleanup.policy",
         kind: Kind::Topics,
         get: |s| topics::write_topics(&s.broker.topics),
+    },
+    Setting {
+        name: "apply",
+        help: "File or directory for `laminarmq apply`, which a single node applies at each start",
+        kind: Kind::File(|s, path| s.declarations = Some(path)),
+        get: |s| path_text(s.declarations.as_deref()),
     },
     Setting {
         name: "shards",

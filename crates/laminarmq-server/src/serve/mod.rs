@@ -5,6 +5,7 @@
 //! its data and exits with 0. A second signal exits immediately.
 
 mod allocator;
+mod apply;
 mod banner;
 mod errors;
 mod exposure;
@@ -16,10 +17,12 @@ mod open_files;
 mod signals;
 mod threads;
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
 use laminarmq_broker::{Broker, BrokerFailure, Running, temporary_data_dir};
+use laminarmq_cli::StartFile;
 use laminarmq_text::failure::Failure;
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -50,6 +53,7 @@ Examples:
   laminarmq serve --join 10.0.0.1:9094                each further one
   laminarmq serve --secure                            TLS, logins and ACLs on every port
   laminarmq serve --temp --topic orders:3             for a test: free ports, and nothing stays
+  laminarmq serve --apply base.toml                   with the topics, queues and users of a file
   laminarmq serve --kafka-config server.properties    in place of Kafka; also --kafka-env
   laminarmq serve --config broker.toml
 
@@ -81,6 +85,11 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
 }
 
 fn run_with(mut settings: ServeSettings) -> Result<(), Failure> {
+    let file = settings
+        .declarations
+        .as_deref()
+        .map(StartFile::read)
+        .transpose()?;
     let runtime = threads::runtime()?;
     // Installed first: a signal must neither kill the broker during recovery, nor leave a temporary directory behind.
     let signals = runtime
@@ -92,7 +101,7 @@ fn run_with(mut settings: ServeSettings) -> Result<(), Failure> {
     if let Some(directory) = &temporary {
         directory.path().clone_into(&mut settings.broker.data_dir);
     }
-    let result = runtime.block_on(serve(&settings, signals));
+    let result = runtime.block_on(serve(&settings, file.as_ref(), signals));
     // The remaining tasks were already told to stop, and no client waits for them.
     runtime.shutdown_background();
     if let Some(directory) = temporary
@@ -103,14 +112,18 @@ fn run_with(mut settings: ServeSettings) -> Result<(), Failure> {
     result
 }
 
-async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Failure> {
+async fn serve(
+    settings: &ServeSettings,
+    file: Option<&StartFile>,
+    mut signals: Signals,
+) -> Result<(), Failure> {
     // The ports of a temporary broker would change.
     let mut restarts = if settings.is_temporary {
         0
     } else {
         RESTARTS_MAX
     };
-    while let Ended::LostFile(failure) = run_broker(settings, &mut signals).await? {
+    while let Ended::LostFile(failure) = run_broker(settings, file, &mut signals).await? {
         restarts = (restarts.checked_sub(1)).ok_or_else(|| errors::explain_failure(&failure))?;
         warn!(
             "starting the broker again, which repairs the loss or reports it in `laminarmq cluster health`; keep other programs out of the data directory"
@@ -119,7 +132,11 @@ async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Fai
     Ok(())
 }
 
-async fn run_broker(settings: &ServeSettings, signals: &mut Signals) -> Result<Ended, Failure> {
+async fn run_broker(
+    settings: &ServeSettings,
+    file: Option<&StartFile>,
+    signals: &mut Signals,
+) -> Result<Ended, Failure> {
     let mut config = settings.broker.clone();
     config.log_levels = settings.log_filter.levels();
     let mut starting = pin!(Broker::start(config));
@@ -144,10 +161,15 @@ async fn run_broker(settings: &ServeSettings, signals: &mut Signals) -> Result<E
     if settings.has_retention_of_kafka {
         broker.warn_of_earlier_expiry(settings.broker.default_retention);
     }
-    banner::print(settings, &broker);
-    notify::send(notify::READY);
-
+    let become_ready = async {
+        apply::apply(file, &settings.broker, &broker).await;
+        banner::print(settings, &broker);
+        notify::send(notify::READY);
+        std::future::pending::<Infallible>().await
+    };
     let ended = tokio::select! {
+        biased;
+        never = become_ready => match never {},
         failure = broker.failed() => Err(failure),
         name = signals.next() => Ok(name),
     };

@@ -68,7 +68,7 @@ pub(crate) fn parse_user(text: &str) -> Result<String, String> {
 }
 
 /// Reads `*`, an address or a range, and returns it as a broker stores it.
-pub(super) fn parse_host(text: &str) -> Result<String, String> {
+pub(crate) fn parse_host(text: &str) -> Result<String, String> {
     let invalid = || {
         "expected an IP address, a range such as 10.0.0.0/8, or *; names are not resolved"
             .to_owned()

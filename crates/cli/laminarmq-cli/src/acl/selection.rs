@@ -14,7 +14,7 @@ const RESOURCE_FLAGS: &str =
     "--topic, --topic-prefix, --group, --group-prefix, --transactional-id or --cluster";
 
 #[derive(Debug, Args)]
-pub(super) struct SelectionArgs {
+pub(crate) struct SelectionArgs {
     /// A user, with or without `User:`, or '*' for all users; may be repeated
     #[arg(long = "principal", value_name = "NAME", value_parser = rule::parse_user)]
     users: Vec<String>,
@@ -66,7 +66,7 @@ fn parse_name(text: &str) -> Result<String, String> {
 }
 
 impl SelectionArgs {
-    pub(super) fn selection(&self) -> Selection {
+    pub(crate) fn selection(&self) -> Selection {
         Selection {
             users: self.users.clone(),
             produce: self.produce,

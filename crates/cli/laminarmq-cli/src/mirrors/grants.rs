@@ -274,7 +274,7 @@ async fn limits_of(client: &Client) -> Result<BTreeMap<String, Limit>, ClientErr
     let mut limits = BTreeMap::new();
     for quota in quotas::describe(client, &Entity::default()).await? {
         for (name, value) in quota.values {
-            let key = key_of("quota", &json!([quota.entity.identity(), name]));
+            let key = key_of_limit(&quota.entity, &name);
             limits.insert(
                 key,
                 Limit {
@@ -286,6 +286,49 @@ async fn limits_of(client: &Client) -> Result<BTreeMap<String, Limit>, ClientErr
         }
     }
     Ok(limits)
+}
+
+fn key_of_limit(entity: &Entity, name: &str) -> String {
+    key_of("quota", &json!([entity.identity(), name]))
+}
+
+/// The ACLs and limits that mirrors have listed, each with the id of the cluster that it follows.
+#[derive(Default)]
+pub(crate) struct Mirrored(BTreeMap<String, String>);
+
+impl Mirrored {
+    pub(crate) async fn read(target: &Client) -> Result<Self, ClientError> {
+        let (from, end) = target.bounds(GRANTS_TOPIC, &[0]).await?[&0];
+        let mut consumer = Consumer::open(
+            target,
+            GRANTS_TOPIC,
+            &[Assignment {
+                partition: 0,
+                from,
+                to: Some(end),
+            }],
+        );
+        let mut owners = BTreeMap::new();
+        while let Some(delivery) = consumer.next().await {
+            for record in delivery?.records() {
+                let record = record?;
+                let key = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
+                match record.value {
+                    Some(owner) => owners.insert(key, String::from_utf8_lossy(&owner).into_owned()),
+                    None => owners.remove(&key),
+                };
+            }
+        }
+        Ok(Self(owners))
+    }
+
+    pub(crate) fn has_acl(&self, acl: &Acl) -> bool {
+        self.0.contains_key(&key_of_acl(acl))
+    }
+
+    pub(crate) fn has_limit(&self, entity: &Entity, name: &str) -> bool {
+        self.0.contains_key(&key_of_limit(entity, name))
+    }
 }
 
 fn key_of(kind: &str, identity: &Value) -> String {
@@ -324,27 +367,7 @@ impl<'a> Owned<'a> {
                 )
                 .await?;
         }
-        let (from, end) = target.bounds(GRANTS_TOPIC, &[0]).await?[&0];
-        let mut consumer = Consumer::open(
-            target,
-            GRANTS_TOPIC,
-            &[Assignment {
-                partition: 0,
-                from,
-                to: Some(end),
-            }],
-        );
-        let mut owners = BTreeMap::new();
-        while let Some(delivery) = consumer.next().await {
-            for record in delivery?.records() {
-                let record = record?;
-                let key = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
-                match record.value {
-                    Some(owner) => owners.insert(key, String::from_utf8_lossy(&owner).into_owned()),
-                    None => owners.remove(&key),
-                };
-            }
-        }
+        let Mirrored(owners) = Mirrored::read(target).await?;
         let (own, foreign): (BTreeMap<_, _>, _) = owners
             .into_iter()
             .partition(|(_, owner)| owner == cluster_id);

@@ -15,7 +15,7 @@ mod configs;
 mod context;
 mod duties;
 mod fetch;
-mod grants;
+pub(crate) mod grants;
 mod groups;
 mod hold;
 mod lane;

@@ -1,7 +1,9 @@
 //! `laminarmq queue create`.
 
 use clap::Args;
-use laminarmq_control::queues::{NewQueue, Order, QUEUE_PARTITIONER, QueueAction, QueueError};
+use laminarmq_control::queues::{
+    NewQueue, Order, QUEUE_PARTITIONER, QueueAction, QueueError, configs,
+};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 use serde_json::json;
@@ -9,6 +11,7 @@ use serde_json::json;
 use super::options::OptionArgs;
 use super::target::Target;
 use crate::topic::typed_setting;
+use crate::topic_config::Configs;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -20,16 +23,42 @@ Examples:
 A job stays until a worker accepts it, it is among the dead letters in `dlq.NAME`, or you remove it.
 A queue is a topic and a share group of the same name. One partition serves many workers.";
 
+// They are also the keys of a queue in the files of `laminarmq apply`. The id of each flag is the config that stores it.
 #[derive(Debug, Args)]
-pub(crate) struct CreateArgs {
+pub(crate) struct SettingArgs {
     #[command(flatten)]
     options: OptionArgs,
     /// With `key`, a job waits until all earlier ones with its key are finished
-    #[arg(long, value_name = "none|key", default_value = "none", value_parser = parse_order)]
+    #[arg(id = configs::ORDER, long = "order", value_name = "none|key", default_value = "none", value_parser = parse_order)]
     order: Order,
     /// Hash of keys that all senders must use: `murmur2` (Java), `crc32` (librdkafka), `fnv1a` (Sarama), or `any` [default: learned]
-    #[arg(long, value_name = "NAME")]
+    #[arg(id = QUEUE_PARTITIONER, long = "partitioner", value_name = "NAME")]
     partitioner: Option<String>,
+}
+
+impl SettingArgs {
+    pub(crate) fn queue(
+        &self,
+        partitions: Option<i32>,
+        replicas: Option<i16>,
+        mut configs: Configs,
+    ) -> NewQueue {
+        let partitioner = self.partitioner.clone();
+        configs.extend(partitioner.map(|name| (QUEUE_PARTITIONER.to_owned(), name)));
+        NewQueue {
+            partitions,
+            replicas,
+            order: self.order,
+            options: self.options.values(),
+            configs,
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    #[command(flatten)]
+    settings: SettingArgs,
     /// Number of partitions [default: the broker's]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
@@ -56,17 +85,8 @@ fn parse_order(text: &str) -> Result<Order, String> {
 
 pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
-    let partitioner = args
-        .partitioner
-        .clone()
-        .map(|name| (QUEUE_PARTITIONER.to_owned(), name));
-    let new = NewQueue {
-        partitions: args.partitions,
-        replicas: args.replicas,
-        order: args.order,
-        options: args.options.values(),
-        configs: args.configs.iter().cloned().chain(partitioner).collect(),
-    };
+    let configs = args.configs.iter().cloned().collect();
+    let new = args.settings.queue(args.partitions, args.replicas, configs);
     let is_created = match queue.change(QueueAction::Create(new)).await {
         Err(QueueError::Exists) if args.if_not_exists => false,
         result => queue.explain(result).await.map(|()| true)?,

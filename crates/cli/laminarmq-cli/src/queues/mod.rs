@@ -2,7 +2,7 @@
 
 mod alter;
 mod client;
-mod create;
+pub(crate) mod create;
 mod describe;
 mod job;
 pub(crate) mod job_id;

@@ -6,7 +6,7 @@ use laminarmq_text::failure::Failure;
 use serde_json::{Map, Value};
 
 #[derive(Debug, Args)]
-pub(super) struct EntityArgs {
+pub(crate) struct EntityArgs {
     /// The user of the quota; ANONYMOUS for clients without a login. (--user is who runs the command)
     #[arg(long, value_name = "USER", value_parser = parse_principal)]
     principal: Option<String>,
@@ -22,7 +22,7 @@ pub(super) struct EntityArgs {
 }
 
 impl EntityArgs {
-    pub(super) fn entity(&self) -> Entity {
+    pub(crate) fn entity(&self) -> Entity {
         let name = |name: &Option<String>, is_default: bool| {
             (name.clone().map(Name::Exact)).or(is_default.then_some(Name::Default))
         };

@@ -151,6 +151,14 @@ impl RegistryArgs {
     }
 }
 
+/// The registry of these brokers, with their login. No flag or variable selects another.
+pub(crate) async fn of_brokers(client: &Client) -> Result<Registry, Failure> {
+    let security = client.options().security.clone();
+    let tls = tls_settings("--registry", [&None; 3]);
+    let open = move |address: &_| connect_to_broker(&security, address, None, tls.clone());
+    discovery::find(client, Arc::new(open)).await
+}
+
 /// What the flags of the registry leave open is as for Kafka's protocol.
 fn connect_to_broker(
     security: &Security,

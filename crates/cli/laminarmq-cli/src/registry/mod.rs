@@ -3,6 +3,7 @@
 mod client;
 mod discovery;
 mod flags;
+mod subjects;
 
 pub(super) use client::{Registered, Registry, RegistryError, or_empty, segment, sleep};
-pub(super) use flags::{RegistryArgs, SourceArgs, TargetRegistryArgs};
+pub(super) use flags::{RegistryArgs, SourceArgs, TargetRegistryArgs, of_brokers};

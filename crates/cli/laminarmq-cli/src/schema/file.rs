@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
-use laminarmq_schema::{Definition, Format, Reference};
+use laminarmq_schema::{Definition, Format, Reference, Schema, Source, TooManyReferences};
 use laminarmq_text::encoding::decode_file;
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
@@ -71,6 +72,23 @@ impl FileArgs {
             ..Definition::default()
         }))
     }
+}
+
+/// Reads a schema without references, and checks it.
+pub(crate) fn read_valid(path: &Path) -> Result<Definition, String> {
+    let text = read(path)?;
+    let definition = Definition {
+        format: guess(path, &text),
+        text,
+        ..Definition::default()
+    };
+    normal_form(&definition).map(|_| definition)
+}
+
+/// The same for all spellings of a schema. It fails for one that needs its references.
+pub(crate) fn normal_form(definition: &Definition) -> Result<String, String> {
+    let source = Source::resolve(Arc::new(definition.clone()), |_| Err(TooManyReferences));
+    Schema::normal_form(&source.map_err(|_| "it has references")?)
 }
 
 fn read(path: &Path) -> Result<String, String> {

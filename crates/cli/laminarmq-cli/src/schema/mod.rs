@@ -2,7 +2,7 @@
 
 mod config;
 pub(super) mod copy;
-mod file;
+pub(super) mod file;
 
 use clap::{Args, Subcommand};
 use laminarmq_schema::{Definition, Format};
@@ -299,15 +299,7 @@ impl Session<'_> {
                 Some(&json!({ "compatibility": level.to_uppercase().replace('-', "_") })),
             )?;
         }
-        self.registry.send::<Value>(
-            "POST",
-            &format!("subjects/{subject}/versions"),
-            Some(&body),
-        )?;
-        // Other registries respond with the id alone.
-        let Registered { version, id, .. } =
-            self.registry
-                .send("POST", &format!("subjects/{subject}"), Some(&body))?;
+        let Registered { version, id, .. } = self.registry.register(&file.subject, &body)?;
         self.report(
             &json!({ "subject": file.subject, "version": version, "id": id }),
             format_args!("version {version} of `{}` has the id {id}", file.subject),
@@ -315,14 +307,7 @@ impl Session<'_> {
     }
 
     fn check(&mut self, file: &FileArgs) -> Result<(), Failure> {
-        let result: Value = self.registry.send(
-            "POST",
-            &format!(
-                "compatibility/subjects/{}/versions?verbose=true",
-                segment(&file.subject)
-            ),
-            Some(&file.read()?),
-        )?;
+        let result = self.registry.check(&file.subject, &file.read()?)?;
         if self.json.json {
             self.out.json(&result)?;
         } else {

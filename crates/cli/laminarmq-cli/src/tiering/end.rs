@@ -16,8 +16,8 @@ use crate::JsonArgs;
 use crate::confirm::{ConfirmArgs, Decision};
 use crate::topic::typed_setting;
 
-const ENABLE: &str = "remote.storage.enable";
-const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
+pub(crate) const ENABLE: &str = "remote.storage.enable";
+pub(crate) const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 
 /// The leaders delete their tiers within seconds, unless a disk is full or a majority is missing.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -84,11 +84,15 @@ pub(crate) async fn withdraw_consent(
     topic: &str,
     dry_run: bool,
 ) -> Result<(), Failure> {
-    let changes = [SettingChange::Unset {
-        name: DELETE_ON_DISABLE.to_owned(),
-    }];
+    let changes = [withdrawal()];
     let altered = client.alter_topic(topic, &changes, dry_run).await;
     altered.map_err(|error| typed_setting::refused_change(error, &changes))
+}
+
+pub(crate) fn withdrawal() -> SettingChange {
+    SettingChange::Unset {
+        name: DELETE_ON_DISABLE.to_owned(),
+    }
 }
 
 /// For a caller that has asked already.

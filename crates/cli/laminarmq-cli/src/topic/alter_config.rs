@@ -197,6 +197,28 @@ fn find<'a>(settings: &'a Settings, change: &SettingChange) -> Option<&'a Settin
     settings.find(|setting| setting.name == change.name())
 }
 
+/// What a change of a queue means for the jobs that it has.
+pub(crate) fn effect_on_jobs(
+    config: &str,
+    before: &str,
+    wanted: Option<&str>,
+) -> Option<&'static str> {
+    let becomes =
+        |value: &str| wanted.is_some_and(|wanted| wanted.trim().eq_ignore_ascii_case(value));
+    match (config, before) {
+        ("queue.enable", "true") if !becomes("true") => Some(
+            "without queue.enable, retention also deletes unfinished jobs, and failed ones are dropped",
+        ),
+        ("queue.partitioner", before) if !becomes(before) => Some(
+            "if senders now hash keys differently, new jobs can run before unfinished ones with their key; change the partitioner while the queue is empty",
+        ),
+        ("queue.order", "none") if becomes("key") => Some(
+            "jobs that are unfinished now may be delivered out of order, and without their delays",
+        ),
+        _ => None,
+    }
+}
+
 /// One change and its effect, if the broker reports it.
 struct Row<'a> {
     change: &'a SettingChange,
@@ -213,24 +235,12 @@ impl Row<'_> {
         }
     }
 
-    /// What a change of a queue means for the jobs that it has.
     fn effect_on_jobs(&self) -> Option<&'static str> {
-        let becomes = |value: &str| {
-            self.wanted()
-                .is_some_and(|wanted| wanted.trim().eq_ignore_ascii_case(value))
-        };
-        match (self.change.name(), self.before?.value.as_deref()?) {
-            ("queue.enable", "true") if !becomes("true") => Some(
-                "without queue.enable, retention also deletes unfinished jobs, and failed ones are dropped",
-            ),
-            ("queue.partitioner", before) if !becomes(before) => Some(
-                "if senders now hash keys differently, new jobs can run before unfinished ones with their key; change the partitioner while the queue is empty",
-            ),
-            ("queue.order", "none") if becomes("key") => Some(
-                "jobs that are unfinished now may be delivered out of order, and without their delays",
-            ),
-            _ => None,
-        }
+        effect_on_jobs(
+            self.change.name(),
+            self.before?.value.as_deref()?,
+            self.wanted(),
+        )
     }
 
     fn cells(&self, dry_run: bool) -> [String; 4] {

@@ -1,7 +1,7 @@
 //! `laminarmq topic`: shows and changes topics.
 
 mod add_partitions;
-mod alter_config;
+pub(super) mod alter_config;
 mod copy;
 mod create;
 mod delete;

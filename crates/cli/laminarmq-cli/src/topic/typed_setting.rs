@@ -2,6 +2,8 @@
 //!
 //! Brokers expect milliseconds and bytes under exact names. Unknown names are sent unchanged: the broker may be newer.
 
+use std::time::Duration;
+
 use laminarmq_client::{ClientError, SettingChange};
 use laminarmq_text::failure::Failure;
 
@@ -45,6 +47,26 @@ const NAMES: [&str; 34] = [
     "segment.ms",
 ];
 
+/// The other topic configs of laminarmq and of Kafka.
+const RARE_NAMES: [&str; 16] = [
+    "compression.gzip.level",
+    "compression.lz4.level",
+    "compression.zstd.level",
+    "file.delete.delay.ms",
+    "index.interval.bytes",
+    "max.decompressed.message.bytes",
+    "message.downconversion.enable",
+    "message.format.version",
+    "message.timestamp.difference.max.ms",
+    "preallocate",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
+    "schema.validation",
+    "segment.index.bytes",
+    "segment.jitter.ms",
+    "unclean.leader.election.enable",
+];
+
 /// Aliases, most of them the names of broker settings.
 const OTHER_NAMES: [(&str, &str); 16] = [
     ("message.max.bytes", "max.message.bytes"),
@@ -68,6 +90,20 @@ const OTHER_NAMES: [(&str, &str); 16] = [
     ("compression", "compression.type"),
 ];
 
+pub(crate) fn all_names() -> impl Iterator<Item = &'static str> {
+    NAMES.into_iter().chain(RARE_NAMES)
+}
+
+/// A value with the unit of its config, as [`parse`] reads it.
+pub(crate) fn readable(name: &str, value: &str) -> String {
+    match value.parse::<u64>() {
+        Ok(ms) if name.ends_with(".ms") => quantity::exact_duration(Duration::from_millis(ms)),
+        Ok(bytes) if name.ends_with(".bytes") => quantity::exact_bytes(bytes),
+        _ if name == "retention.ms" && value == "-1" => String::from("forever"),
+        _ => value.to_owned(),
+    }
+}
+
 /// Parses `NAME=VALUE`.
 pub fn parse(text: &str) -> Result<(String, String), String> {
     let text = typed::clean(text);
@@ -89,9 +125,9 @@ pub fn parse(text: &str) -> Result<(String, String), String> {
 }
 
 /// The name of the topic config, if `typed` is another spelling of one.
-pub(super) fn name_of(typed: &str) -> String {
+pub(crate) fn name_of(typed: &str) -> String {
     let name = typed.trim().to_ascii_lowercase().replace(['_', '-'], ".");
-    if NAMES.contains(&name.as_str()) {
+    if all_names().any(|known| known == name) {
         return name;
     }
     let other = OTHER_NAMES.iter().find(|(other, _)| *other == name);

@@ -1,0 +1,84 @@
+//! Compares the declared schemas with the latest versions of their subjects.
+
+use laminarmq_schema::Definition;
+use serde_json::json;
+
+use super::{Action, Detail, Plan, Stage, Step, Verb};
+use crate::apply::file::Declared;
+use crate::registry::{Registry, RegistryError};
+use crate::schema::file::normal_form;
+
+pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Declared) {
+    let latest = match registry.on_any_node(Registry::latest_versions) {
+        Ok(latest) => latest,
+        Err(error) => {
+            return plan
+                .conflicts
+                .push(format!("cannot list the schemas: {error}"));
+        }
+    };
+    for topic in declared.topics.values() {
+        for (subject, wanted) in &topic.schemas {
+            let present = latest.get(subject);
+            if present.is_some_and(|present| is_same(present, wanted)) {
+                continue;
+            }
+            let place = &topic.place;
+            let verb = present.map_or(Verb::Create, |_| Verb::Alter);
+            match registry.on_any_node(|registry| judge(registry, subject, wanted)) {
+                Ok(Verdict::Known(version)) => plan.warnings.push(format!(
+                    "the declared schema is version {version} of `{subject}`, which may not be the latest"
+                )),
+                Ok(Verdict::Compatible) => {
+                    let detail = Detail::new("format", None, Some(wanted.format.to_string()));
+                    let action = Action::Schema(wanted.clone());
+                    let step = Step::new(Stage::Schemas, verb, "schema", subject, action);
+                    plan.steps.push(step.with(vec![detail]));
+                }
+                Ok(Verdict::Incompatible(why)) => {
+                    plan.conflicts.push(format!("{place}: the schema is incompatible with `{subject}`: {why}"));
+                }
+                Err(error) => plan.conflicts.push(format!("{place}: schema `{subject}`: {error}")),
+            }
+        }
+    }
+}
+
+fn is_same(one: &Definition, other: &Definition) -> bool {
+    let are_spellings = || normal_form(one).is_ok_and(|form| Ok(form) == normal_form(other));
+    one.format == other.format && (one.text == other.text || are_spellings())
+}
+
+enum Verdict {
+    /// To register it would change nothing.
+    Known(i32),
+    Compatible,
+    Incompatible(String),
+}
+
+fn judge(
+    registry: &Registry,
+    subject: &str,
+    schema: &Definition,
+) -> Result<Verdict, RegistryError> {
+    let body = json!(schema);
+    match registry.look_up(subject, &body) {
+        Err(error) if error.is_not_found() => {}
+        found => return Ok(Verdict::Known(found?.version)),
+    }
+    let result = match registry.check(subject, &body) {
+        Err(error) if error.is_not_found() => return Ok(Verdict::Compatible),
+        result => result?,
+    };
+    if result["is_compatible"] == true {
+        return Ok(Verdict::Compatible);
+    }
+    let messages = result["messages"].as_array().into_iter().flatten();
+    let mut messages = messages.filter_map(|message| message.as_str());
+    Ok(Verdict::Incompatible(
+        messages
+            .next()
+            .unwrap_or("the registry gives no reason")
+            .to_owned(),
+    ))
+}
