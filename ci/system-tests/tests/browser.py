@@ -36,6 +36,7 @@ class Console:
         """Waits until the page of a named thing, or of a list, has replaced the previous one."""
         self.go(address)
         names = address.split("?")[0].split("/")
+        expect(self.page.locator("header [aria-current]")).to_have_text(names[0].capitalize())
         expect(self.page.get_by_role("heading", level=1)).to_have_text(names[1] if names[1:] else names[0].capitalize())
 
     def window(self, url):

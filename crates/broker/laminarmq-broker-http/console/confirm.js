@@ -66,7 +66,8 @@ export function confirmPlan({ title, action, kind = "danger", typed }, fields, p
     } catch (error) {
       if (!(error instanceof Problem && error.code === "plan_outdated")) throw error;
       await read();
-      throw new Error(`${messageOf(error)}. Check the new numbers above.`, { cause: error });
+      const advice = "Check the new numbers above. If they keep changing, stop the clients first.";
+      throw new Error(`${messageOf(error)}. ${advice}`, { cause: error });
     }
   });
   read();
