@@ -143,7 +143,7 @@ def test_the_copy_of_a_queue_repeats_no_finished_job(node, tmp_path):
     assert "--all-jobs" in node.run("topic", "copy", "renamed", "unfinished", status=1).stderr
     assert node.send("GET", "/v1/topics/unfinished").status == 404
     queue.finish(second, "accept")
-    node.run("topic", "copy", "renamed", "unfinished")
+    assert "also the finished" not in node.run("topic", "copy", "renamed", "unfinished").stderr
     assert consumed(node, "unfinished", "-o", "start") == ["d"]
 
     node.create("archive")

@@ -237,7 +237,7 @@ impl TopicConfig {
         // Kafka has no queues, so the topic was created without that config.
         if is_on(&self.configs, "queue.enable") && client.feature_levels().await?.is_some() {
             output::warn(format_args!(
-                "`{name}` is a queue in which all copied records are new jobs, also the finished ones; the configs of its group and its queue of dead letters are not copied"
+                "`{name}` is a queue in which all copied records are new jobs; the configs of its group and its queue of dead letters are not copied"
             ));
         }
         Ok(topic)
