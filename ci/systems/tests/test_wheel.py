@@ -150,6 +150,22 @@ def test_a_flag_may_be_a_number_and_a_secured_broker_has_https(project):
     """)
 
 
+def test_the_marker_takes_a_file_to_apply(project, tmp_path):
+    (tmp_path / "good.toml").write_text("[topics.orders]")
+    (tmp_path / "bad.toml").write_text('[topics.orders]\nflush = "never"')
+    project.test(f"""
+        from confluent_kafka import Producer
+
+        @pytest.mark.laminarmq(apply="{tmp_path}/good.toml")
+        def test_applied(laminarmq_broker):
+            assert "orders" in Producer({{"bootstrap.servers": laminarmq_broker.bootstrap_servers}}).list_topics(timeout=60).topics
+
+        def test_skipped():
+            with pytest.raises(laminarmq.BrokerError, match="flush"):
+                laminarmq.TempBroker(apply="{tmp_path}/bad.toml")
+    """)
+
+
 def test_a_failed_start_shows_the_cause(project):
     project.test("""
         def test_wrong_flag():

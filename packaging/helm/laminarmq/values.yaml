@@ -104,6 +104,19 @@ monitoring:
     labels:
       grafana_dashboard: "1"
 
+# Runs `laminarmq apply` after each installation and upgrade, once the cluster is healthy. Schemas need httpApi.enabled.
+apply:
+  # The content of each file by its name. Those named *.toml apply in the order of their names, and can name the others as schemas.
+  files: {}
+  # Its keys become the variables that password-env names.
+  passwordsSecret: ""
+  # Has ca.crt, the authority of the brokers. With security.enabled it is required, unless a public authority has signed tlsSecret.
+  caSecret: ""
+  # Further flags, such as --prune.
+  args: []
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+
 # Runs `laminarmq mirror run`, with this cluster as its target. To copy schemas, it needs httpApi.enabled, and so does a laminarmq
 # source; otherwise add --no-schemas to args.
 mirror:

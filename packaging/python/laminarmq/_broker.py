@@ -11,6 +11,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parent
 READY_LINE = re.compile(r"^ready kafka=(?P<kafka>\S+)(?: http=(?P<http>\S+))?.*\n", re.MULTILINE)
+SKIPPED_CHANGE = "skipped a change of --apply"
 POLL_SECONDS = 0.005
 LOG_BYTES_MAX = 1 << 20
 
@@ -38,14 +39,19 @@ class TempBroker:
             producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
 
     `flags` are those of `laminarmq serve`, and `timeout` limits the start, in seconds. LAMINARMQ_* variables are ignored.
+    `apply` is a file or a directory for `laminarmq apply`.
     The broker and its data last until `stop`, the end of the `with` block, or the end of this process.
     """
 
     bootstrap_servers: str
     """HOST:PORT for Kafka clients."""
 
-    def __init__(self, *flags: str | int | os.PathLike[str], timeout: float = 60) -> None:
+    def __init__(
+        self, *flags: str | int | os.PathLike[str], apply: str | os.PathLike[str] | None = None, timeout: float = 60
+    ) -> None:
         arguments = [flag if isinstance(flag, os.PathLike) else str(flag) for flag in flags]
+        if apply is not None:
+            arguments.append(f"--apply={os.fspath(apply)}")
         serve = [binary_path(), "serve", "--temp", "--log-format", "text", *arguments]
         # Unlike a pipe, a file never blocks the broker. It has no name, so it cannot be left behind.
         self._output = tempfile.TemporaryFile("a+b")
@@ -61,6 +67,9 @@ class TempBroker:
         )
         try:
             ready = self._wait_until_ready(timeout)
+            # `serve` would only log it, and the test would fail later for no visible reason.
+            if apply is not None and SKIPPED_CHANGE in self.log():
+                raise BrokerError(f"laminarmq has not applied all of {apply}:\n{self.log()}")
         except BaseException:
             self._terminate()
             raise

@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 38] = [
+const EXAMPLES: [(&str, &str); 39] = [
     ("http-api", "true"),
     ("http-hosts", "broker.example.com"),
     ("http-origins", "https://shop.example.com"),
@@ -43,6 +43,7 @@ const EXAMPLES: [(&str, &str); 38] = [
     ("oauth-token-file", "/etc/laminarmq/provider.token"),
     ("oauth-cert", "/etc/laminarmq/client.pem"),
     ("oauth-key", "/etc/laminarmq/client.key"),
+    ("apply", "base.toml"),
     ("audit-log", "/var/log/laminarmq/audit.log"),
     ("join-token-file", "/etc/laminarmq/join.token"),
     ("cluster-secret-file", "/etc/laminarmq/cluster.secret"),

@@ -1,4 +1,4 @@
-{{/* The parts that the pods of the brokers, of a restore and of a mirror share. They meet the restricted Pod Security Standard. */}}
+{{/* The parts that the pods of the brokers, of a restore, of a mirror and of `apply` share. They meet the restricted Pod Security Standard. */}}
 
 {{- define "laminarmq.pod" -}}
 # A Service named laminarmq would set variables that look like settings.
