@@ -29,6 +29,18 @@ def test_mirror_of_the_manual_is_no_broker_and_has_valid_flags():
         run(os.environ["LAMINARMQ_BIN"], *pod["spec"]["containers"][0]["args"])
 
 
+def test_hook_applies_the_files_with_valid_flags():
+    values = {"apply": {"files": {"base.toml": "[topics.orders]"}, "args": ["--prune"]}}
+    objects = render(values)
+    assert only("ConfigMap", objects)["data"] == values["apply"]["files"]
+    job = only("Job", objects)
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade"
+    with pytest.raises(Failed, match="cannot read /etc/laminarmq/apply"):
+        run(os.environ["LAMINARMQ_BIN"], *job["spec"]["template"]["spec"]["containers"][0]["args"])
+    with pytest.raises(Failed, match=r"apply\.caSecret"):
+        render(values | {"security": {"enabled": True, "existingSecret": "logins"}})
+
+
 def test_versions_are_that_of_cargo():
     version = PACKAGE["version"]
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["version"] == version

@@ -158,7 +158,8 @@ def test_the_marker_takes_a_file_to_apply(project, tmp_path):
 
         @pytest.mark.laminarmq(apply="{tmp_path}/good.toml")
         def test_applied(laminarmq_broker):
-            assert "orders" in Producer({{"bootstrap.servers": laminarmq_broker.bootstrap_servers}}).list_topics(timeout=60).topics
+            producer = Producer({{"bootstrap.servers": laminarmq_broker.bootstrap_servers}})
+            assert "orders" in producer.list_topics(timeout=60).topics
 
         def test_skipped():
             with pytest.raises(laminarmq.BrokerError, match="flush"):

@@ -14,7 +14,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def laminarmq_broker(request: pytest.FixtureRequest) -> Iterator[TempBroker]:
-    """A new broker for this test, with the flags of the closest marker `laminarmq`. Its `apply` is relative to the test's file."""
+    """A new broker for this test, with the flags of the closest marker `laminarmq`. Its `apply` is relative to the test."""
     marker = request.node.get_closest_marker("laminarmq")
     options = dict(marker.kwargs) if marker else {}
     if options.get("apply") is not None:

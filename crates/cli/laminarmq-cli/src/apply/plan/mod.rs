@@ -58,7 +58,7 @@ pub(super) struct Plan {
     pub(super) undeclared: BTreeMap<&'static str, Vec<String>>,
 }
 
-/// An interrupted run never leaves a user with more rights than it had before, or than the files declare. So denials come first
+/// An interrupted run never leaves a user with a right that neither the earlier state nor the files have. So denials come first
 /// and go last, and a user gets a password once the old rights of its name are gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
@@ -68,8 +68,9 @@ pub(super) enum Stage {
     Topics,
     Schemas,
     Quotas,
-    OldRights,
+    /// Before the old ones go, because a single rejection ends a producer whose right is only being reworded.
     NewRights,
+    OldRights,
     Users,
     OldDenials,
     /// What may take away the caller's right to continue.
