@@ -27,7 +27,7 @@ pub(super) const SHORT_CONFIGS: [&str; 2] = ["retention", "local.retention"];
 /// State that the broker or an operational command sets.
 const OPERATIONAL: [&str; 6] = [
     EXPIRY_SUSPENDED,
-    configs::FORMER_NAMES,
+    "queue.former.names",
     configs::LEARNED_PARTITIONER,
     configs::PAUSED,
     "follower.replication.throttled.replicas",
