@@ -69,18 +69,22 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
 /// Waits for at most the timeout of a query.
 async fn list_briefly(client: &Client, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
     let patience = client.options().query_timeout;
-    let listed = timeout(patience, list(client, node)).await;
+    let page = async |request: Request| client.control_at::<ConnectionPage>(node, &request).await;
+    let listed = timeout(patience, list(node.id, page)).await;
     listed.unwrap_or(Err(ListError::Timeout(patience)))
 }
 
 /// Returns the connections of a node, oldest first.
-async fn list(client: &Client, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
+async fn list(
+    node: i32,
+    ask: impl AsyncFn(Request) -> Result<ConnectionPage, ClientError>,
+) -> Result<Vec<ClientConnection>, ListError> {
     let mut connections = Vec::new();
     let mut before = None;
     loop {
         let request = Request::Connections { before };
-        let page: ConnectionPage = client.control_at(node, &request).await?;
-        if page.node != node.id {
+        let page = ask(request).await?;
+        if page.node != node {
             return Err(ListError::OtherNode(page.node));
         }
         connections.extend(page.connections);
@@ -162,10 +166,6 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
 
 #[cfg(test)]
 mod tests {
-    use laminarmq_client::BrokerAddress;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpListener;
-
     use super::*;
 
     #[test]
@@ -174,38 +174,16 @@ mod tests {
         assert_eq!(texts, ["0s", "59s", "3m20s", "1h0m", "23h59m", "2d5h"]);
     }
 
-    /// Lists the connections of node 1, which sends this response. Returns the error.
-    async fn error_for(response: &str) -> String {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (host, port) = (
-            String::from("127.0.0.1"),
-            listener.local_addr().unwrap().port(),
-        );
-        let node = Node {
-            id: 1,
-            address: BrokerAddress { host, port },
-            rack: None,
-        };
-        let respond = async {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let mut request = vec![0; stream.read_u32().await.unwrap() as usize];
-            stream.read_exact(&mut request).await.unwrap();
-            stream
-                .write_u32(response.len().try_into().unwrap())
-                .await
-                .unwrap();
-            stream.write_all(response.as_bytes()).await.unwrap();
-        };
-        let options = ClientOptions::default();
-        tokio::join!(list(&options, &node), respond)
-            .0
-            .unwrap_err()
-            .to_string()
-    }
-
     #[tokio::test]
     async fn a_wrong_address_is_named() {
-        let page = r#"{"Ok":{"node":2,"connections":[],"next":null}}"#;
-        assert_eq!(error_for(page).await, "its address leads to node 2");
+        let of_other = async |_: Request| {
+            Ok(ConnectionPage {
+                node: 2,
+                connections: Vec::new(),
+                next: None,
+            })
+        };
+        let error = list(1, of_other).await.unwrap_err();
+        assert_eq!(error.to_string(), "its address leads to node 2");
     }
 }
