@@ -142,7 +142,7 @@ fn add_limits(document: &mut Document, prefix: &str, quota: &Quota) {
     for (name, value) in &quota.values {
         match LIMITS.into_iter().find(|limit| limit.name == name.as_str()) {
             Some(limit) => {
-                document.set_typed(&format!("{prefix}{}", limit.flag), &(limit.print)(*value))
+                document.set_typed(&format!("{prefix}{}", limit.flag), &(limit.print)(*value));
             }
             None => output::warn(format_args!(
                 "the limit {name} of {} is left out: a file cannot declare it",

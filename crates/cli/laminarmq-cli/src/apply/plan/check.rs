@@ -94,7 +94,7 @@ impl Checker<'_> {
                 admin.alter_topic(name, changes, true).await?;
             }
             Action::GroupConfigs(changes) => {
-                admin.alter(Resource::Group(name), changes, true).await?
+                admin.alter(Resource::Group(name), changes, true).await?;
             }
             Action::CreateAcls(new) => {
                 let new = BTreeSet::from_iter(new.iter().cloned());
@@ -257,7 +257,7 @@ async fn estimate_loss(
         match change {
             SettingChange::Set { name, value } => drop(after.insert(name.clone(), value.clone())),
             SettingChange::Unset { name } => {
-                resets_limit |= name == "cleanup.policy" || name.starts_with("retention.")
+                resets_limit |= name == "cleanup.policy" || name.starts_with("retention.");
             }
         }
     }
