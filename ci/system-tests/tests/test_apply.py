@@ -2,6 +2,7 @@
 
 import json
 import random
+import time
 import tomllib
 
 import jsonschema
@@ -229,6 +230,44 @@ def test_pruning_keeps_the_caller_and_what_a_mirror_owns(secured, tmp_path):
     assert titles(json.loads(pruned.stdout)) == ["delete acl old"]
 
 
+@pytest.mark.parametrize("mode", ["enforce", "allow-if-none"])
+def test_the_caller_keeps_the_right_to_change_acls(tmp_path, mode):
+    shop = {"users": {"shop": {"password-env": "SHOP_PASSWORD"}}}
+    own = {"principal": "shop", "operation": "all", "cluster": True}
+    other = own | {"principal": "ann"}
+    denial = {"principal": "*", "operation": "alter", "cluster": True, "deny": True}
+    write(tmp_path, PASSWORD, "shop.password")
+    as_shop = ["--yes", "--security", "sasl_plaintext", "--user", "shop", "--password-file", "shop.password"]
+    with cluster(tmp_path / "node", flags=["--acl-mode", mode], logins=True) as nodes:
+        node = logged_in(nodes[0], tmp_path / "node")
+        apply(node, write(tmp_path, toml(shop | {"acls": [own] if mode == "enforce" else []})))
+        before = export(node)
+        for acls in [other], [own, denial]:
+            refused = node.run_plain("apply", write(tmp_path, toml(shop | {"acls": acls})), *as_shop, status=1)
+            assert "would lose the right to change ACLs" in refused.stderr
+            assert export(node) == before
+        node.run_plain("apply", write(tmp_path, toml(shop | {"acls": [other, own]})), *as_shop)
+        assert len(export(node)["acls"]) == 2
+
+
+def test_a_removed_delay_shortens_the_retention(secured, tmp_path):
+    apply(secured, write(tmp_path, '[topics.a]\nretention = "1h"\nqueue.delay.max.ms = "1d"'))
+    secured.append("topics/a/records", [{"value": "due", "timestamp": int(time.time() - 7200) * 1000}], format="records")
+    assert "loses up to 1 record" in secured.run("apply", write(tmp_path, '[topics.a]\nretention = "1h"'), status=1).stderr
+
+
+def test_unusual_names_survive_an_export(secured, tmp_path):
+    declared = {
+        "topics": {name: {"schema": "order.avsc"} for name in ("A", "a", "n" * 249)},
+        "users": {'CN=a.b, O="c"': {"password-env": "SHOP_PASSWORD", "groups": ["x\ny"]}},
+        "quotas": [{"principal": "User:User:x", "produce": "1MB"}],
+    }
+    apply(secured, write(tmp_path, toml(declared)))
+    exported = secured.run("cluster", "export", "--schemas", "schemas").stdout
+    assert len({path.name.lower() for path in (tmp_path / "schemas").iterdir()}) == 3
+    assert apply(secured, write(tmp_path, exported), "--check", "--prune")["changes"] == []
+
+
 TYPED = '[topics.a]\npartitions = 3\nretention = "30d"\nsegment.bytes = "64MiB"\n[queues.q]\nmax-deliveries = 4\nlease = "2m"\n'
 
 
@@ -278,6 +317,18 @@ def test_serve_applies_before_it_is_ready(tmp_path, flags):
         for change in "create topic `a`", "create schema `a-value`", "create user `shop`":
             wait_for_log(node, f"applied: {change}")
         assert "skipped" not in (node.directory / "log").read_text()
+
+
+def test_serve_grants_nothing_without_the_declared_denials(tmp_path):
+    denial = {"principal": "shop", "operation": "read", "topic": ["pay*", "secret"], "deny": True}
+    declared = {"topics": {"a": {}}, "users": {"shop": {"password-env": "SHOP_PASSWORD", "consume": "*"}}, "acls": [denial]}
+    node = Node(tmp_path / "node", ["--secure", "--apply", write(tmp_path, toml(declared))])
+    with supervised(node):
+        node.start()
+        wait_for_log(node, "ready kafka=")
+        wait_for_log(node, "applied: create topic `a`")
+        for change in "create ACLs of `shop`", "create user `shop`":
+            wait_for_log(node, f"{change}: a declared denial is missing")
 
 
 def test_serve_skips_only_the_doubtful_changes(tmp_path):

@@ -89,7 +89,12 @@ async fn apply(declared: &Declared, listening: SocketAddr) -> Result<bool, Failu
     }
     skipped.extend(plan.conflicts);
     let mut was_preceded = false;
+    let mut lacks_denials = plan.lacks_denials;
     for mut step in plan.steps {
+        if lacks_denials && step.stage >= Stage::NewRights {
+            skipped.push(format!("{}: a declared denial is missing", step.title()));
+            continue;
+        }
         let doubt = step.losses.first().map(String::as_str).or(step.risk);
         if let Some(doubt) = doubt {
             skipped.push(format!("{}: {doubt}", step.title()));
@@ -104,10 +109,7 @@ async fn apply(declared: &Declared, listening: SocketAddr) -> Result<bool, Failu
             }
             Err(failure) => {
                 skipped.push(format!("{}: {}", step.title(), reason(failure)));
-                // The later steps would grant what this one limits.
-                if step.stage == Stage::NewDenials {
-                    break;
-                }
+                lacks_denials |= step.stage == Stage::NewDenials;
             }
         }
     }

@@ -114,8 +114,12 @@ async fn warn_if_queue(client: &Client, name: &str) {
         .iter()
         .any(|setting| setting.name == "queue.enable" && setting.value.as_deref() == Some("true"))
     {
-        output::warn(format_args!(
-            "`{name}` is a queue: duplicates of its earlier jobs can be stored again, jobs with ids need keys, and each partition gets a share of --max-held"
-        ));
+        output::warn(effect_on_queue(name));
     }
+}
+
+pub(crate) fn effect_on_queue(name: &str) -> String {
+    format!(
+        "`{name}` is a queue: duplicates of its earlier jobs can be stored again, jobs with ids need keys, and each partition gets a share of --max-held"
+    )
 }

@@ -1,6 +1,6 @@
 //! `laminarmq topic`: shows and changes topics.
 
-mod add_partitions;
+pub(crate) mod add_partitions;
 pub(super) mod alter_config;
 mod copy;
 mod create;

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laminarmq_admin::acls::{Acl, CLUSTER, PREFIXED, WILDCARD, operation_word};
+use laminarmq_admin::acls::{
+    Acl, CLUSTER, PREFIXED, USER_PREFIX, WILDCARD, operation_word, principal,
+};
 use laminarmq_admin::quotas::{Entity, Name, Quota};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use super::Document;
 use crate::acl::rule::principal_argument;
-use crate::apply::file::access::{ROLES, entity_of, is_expressible};
+use crate::apply::file::access::{ROLES, entity_of, is_expressible, is_expressible_entity};
 use crate::apply::state::State;
 use crate::quota::LIMITS;
 
@@ -46,6 +48,12 @@ pub(super) fn add(document: &mut Document, state: &State) -> Result<(), Failure>
         add_acls(document, user, acls);
     }
     for (entity, quota) in &quotas {
+        if !is_expressible_entity(entity) {
+            output::warn(format_args!(
+                "the quota of {entity} is left out: a file cannot declare it"
+            ));
+            continue;
+        }
         document.header("[[quotas]]");
         add_entity(document, entity);
         add_limits(document, "", quota);
@@ -131,6 +139,10 @@ fn add_entity(document: &mut Document, entity: &Entity) {
         ("client-id", &entity.client_id),
     ] {
         match name {
+            // The reader removes one such prefix.
+            Some(Name::Exact(name)) if key == "principal" && name.starts_with(USER_PREFIX) => {
+                document.set(key, principal(name));
+            }
             Some(Name::Exact(name)) => document.set(key, name.as_str()),
             Some(Name::Default) => document.set(&format!("default-{key}"), true),
             None => {}

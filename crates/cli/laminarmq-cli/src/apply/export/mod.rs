@@ -2,7 +2,7 @@
 
 mod access;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -34,6 +34,9 @@ Examples:
 
 It prints the topics, queues, users, ACLs and quotas as a file for `laminarmq apply`. Each user gets
 the name of a variable in place of its password. `laminarmq topic export` writes records.";
+
+/// The name of a file has at most 255 bytes, with its number and extension.
+const STEM_BYTES_MAX: usize = 200;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
@@ -82,8 +85,9 @@ fn quoted(key: &str) -> String {
     if !key.is_empty() && key.chars().all(is_bare) {
         return key.to_owned();
     }
-    // The escapes of JSON are valid in a key, unlike the strings of several lines that `Value` writes.
-    serde_json::Value::from(key).to_string()
+    // The escapes of JSON are valid in a key, unlike the strings of several lines that `Value` writes. JSON has none for DEL.
+    let text = serde_json::Value::from(key).to_string();
+    text.replace('\u{7f}', "\\u007f")
 }
 
 pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
@@ -97,6 +101,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     }
     let flags = Flags::<SettingArgs>::default();
     let mut document = Document::default();
+    let mut stems = BTreeSet::new();
     let mut topics = Vec::from_iter(state.topics.values());
     topics.sort_by_key(|topic| state.is_queue(&topic.name));
     for topic in topics {
@@ -119,7 +124,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
             document.set_typed(&quoted(key), value);
         }
         if let Some(directory) = &args.schemas {
-            add_schemas(&mut document, name, &mut schemas, directory)?;
+            add_schemas(&mut document, name, &mut schemas, directory, &mut stems)?;
         }
     }
     access::add(&mut document, &state)?;
@@ -194,18 +199,31 @@ fn is_usual_for_letters(keys: &[(String, String)]) -> bool {
     keys.all(|(key, value)| key == "max.message.bytes" || (key == "partitions" && value == "1"))
 }
 
+/// The name comes from the broker, and must not lead out of the directory. Some file systems ignore the letter case.
+fn file_stem(subject: &str, taken: &mut BTreeSet<String>) -> String {
+    let is_plain =
+        |letter: &char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '-' | '_');
+    let plain = String::from_iter(subject.chars().filter(is_plain).take(STEM_BYTES_MAX));
+    let mut stem = plain.clone();
+    let mut number = 1;
+    while !taken.insert(stem.to_ascii_lowercase()) {
+        number += 1;
+        stem = format!("{plain}-{number}");
+    }
+    stem
+}
+
 /// Removes from `schemas` those that it writes.
 fn add_schemas(
     document: &mut Document,
     topic: &str,
     schemas: &mut BTreeMap<String, Definition>,
     directory: &Path,
+    stems: &mut BTreeSet<String>,
 ) -> Result<(), Failure> {
     for (key, ending) in SCHEMAS {
         let subject = format!("{topic}{ending}");
-        // The name comes from the broker, and must not lead out of the directory.
-        let is_writable =
-            |schema: &&Definition| schema.references.is_empty() && !topic.contains('/');
+        let is_writable = |schema: &&Definition| schema.references.is_empty();
         let Some(schema) = schemas.get(&subject).filter(is_writable) else {
             continue;
         };
@@ -214,7 +232,7 @@ fn add_schemas(
             Format::Protobuf => "proto",
             Format::Json => "json",
         };
-        let path = directory.join(format!("{subject}.{extension}"));
+        let path = directory.join(format!("{}.{extension}", file_stem(&subject, stems)));
         let written = fs::create_dir_all(directory).and_then(|()| fs::write(&path, &schema.text));
         written.map_err(|error| {
             Failure::failed(format_args!("cannot write {}: {error}", path.display()))

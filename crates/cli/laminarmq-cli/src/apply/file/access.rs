@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use laminarmq_admin::acls::{
-    ALLOW, Acl, CLUSTER, DENY, GROUP, LITERAL, Operation, PREFIXED, Pattern, Selection, TOPIC,
-    TRANSACTIONAL_ID, WILDCARD,
+    ALLOW, Acl, CLUSTER, CLUSTER_NAME, DENY, GROUP, LITERAL, Operation, PREFIXED, Pattern,
+    Selection, TOPIC, TRANSACTIONAL_ID, WILDCARD,
 };
 use laminarmq_admin::quotas::{Entity, Name};
 use laminarmq_control::OPERATOR_PREFIX;
@@ -18,6 +18,7 @@ use crate::acl::rule;
 use crate::acl::selection::SelectionArgs;
 use crate::quota::LIMITS;
 use crate::quota::entity::EntityArgs;
+use crate::values::typed;
 
 pub(super) const PASSWORD_KEYS: [&str; 2] = ["password-env", "password-file"];
 pub(super) const DENY_KEY: &str = "deny";
@@ -80,13 +81,23 @@ pub(in crate::apply) fn is_expressible(acl: &Acl) -> bool {
     let exists = |operation: Operation| {
         operation as i8 == acl.operation && operation.exists_on(resource_type)
     };
-    let name = &acl.pattern.name;
+    let name = acl.pattern.name.as_str();
+    let is_cluster =
+        acl.pattern.pattern_type == LITERAL && [CLUSTER_NAME, WILDCARD].contains(&name);
+    let is_topic = typed::clean(name) == name && !name.contains([',', ' ', '"', '\'']);
     acl.user().is_some_and(|user| !user.is_empty())
         && [TOPIC, GROUP, TRANSACTIONAL_ID, CLUSTER].contains(&resource_type)
-        && (resource_type != CLUSTER || acl.pattern.pattern_type == LITERAL)
-        && (resource_type != TOPIC || !name.contains([',', ' ', '"', '\'']))
+        && !name.trim().is_empty()
+        && (resource_type != CLUSTER || is_cluster)
+        && (resource_type != TOPIC || is_topic)
         && Operation::all().any(exists)
         && rule::parse_host(&acl.host).is_ok_and(|host| host == acl.host)
+}
+
+/// The same for the owner of a quota.
+pub(in crate::apply) fn is_expressible_entity(entity: &Entity) -> bool {
+    let mut names = entity.user.iter().chain(&entity.client_id);
+    !names.any(|name| matches!(name, Name::Exact(text) if text.is_empty() || text == WILDCARD))
 }
 
 #[derive(Debug)]

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use laminarmq_admin::ClientError;
-use laminarmq_admin::acls::{Acl, CreatePlan, WILDCARD};
+use laminarmq_admin::acls::{Acl, CreatePlan};
 use laminarmq_admin::quotas::{Entity, Name, Quota};
 use laminarmq_admin::users::{DeletePlan, Users};
 
 use super::protected::Protected;
 use super::{Action, Detail, Options, Plan, Stage, Step, Verb, reason};
-use crate::apply::file::access::{Access, Limits, is_expressible};
+use crate::apply::file::access::{Access, Limits, is_expressible, is_expressible_entity};
 use crate::apply::state::State;
 use crate::quota::LIMITS;
 
@@ -70,7 +70,8 @@ impl Comparison<'_> {
     }
 
     fn is_caller(&self, user: &str) -> bool {
-        self.protected.caller.as_deref() == Some(user)
+        let caller = self.protected.caller.as_ref();
+        caller.is_some_and(|caller| caller.name == user)
     }
 
     fn users(&mut self, present: &Users) {
@@ -98,7 +99,7 @@ impl Comparison<'_> {
                 }
             };
             let stage = if self.is_caller(name) {
-                Stage::Caller
+                Stage::OwnPassword
             } else {
                 Stage::Users
             };
@@ -142,37 +143,50 @@ impl Comparison<'_> {
 
     fn acls(&mut self, present: &[Acl]) {
         let wanted = self.declared.acls();
-        let mut changed = BTreeMap::<(Stage, String), Vec<Acl>>::new();
+        let mut removed = Vec::new();
         for acl in present.iter().filter(|acl| !wanted.contains(*acl)) {
             let user = acl.user().unwrap_or_default();
             let is_removed = (self.declared.users.contains_key(user) || self.prunes(Some(user)))
                 && is_expressible(acl)
                 && !self.protected.mirrored.has_acl(acl);
-            if !is_removed {
+            if is_removed {
+                removed.push(acl.clone());
+            } else {
                 self.plan.leave("acls", acl.text());
-                continue;
             }
-            let may_serve_caller = self.is_caller(user) || user == WILDCARD;
-            let stage = if may_serve_caller {
-                Stage::Caller
-            } else if acl.denies() {
+        }
+        let added = CreatePlan::of(wanted, present).new;
+        let caller = self.protected.caller.as_ref();
+        if let Some(caller) = caller
+            && caller.is_locked_out(present, &added, &removed)
+        {
+            self.plan.conflicts.push(format!(
+                "`{}` would lose the right to change ACLs: declare the operation alter on the cluster for it, or log in as another user",
+                caller.name
+            ));
+        }
+        let mut changed = BTreeMap::<(Stage, String), Vec<Acl>>::new();
+        let mut add = |stage: Stage, acl: Acl| {
+            let user = acl.user().unwrap_or_default().to_owned();
+            changed.entry((stage, user)).or_default().push(acl);
+        };
+        for acl in removed {
+            let stage = if acl.denies() {
                 Stage::OldDenials
             } else {
                 Stage::OldRights
             };
-            changed
-                .entry((stage, user.to_owned()))
-                .or_default()
-                .push(acl.clone());
+            add(stage, acl);
         }
-        for acl in CreatePlan::of(wanted, present).new {
+        for acl in added {
             let stage = if acl.denies() {
                 Stage::NewDenials
+            } else if caller.is_some_and(|caller| caller.needs_first(&acl)) {
+                Stage::OwnRights
             } else {
                 Stage::NewRights
             };
-            let user = acl.user().unwrap_or_default().to_owned();
-            changed.entry((stage, user)).or_default().push(acl);
+            add(stage, acl);
         }
         for ((stage, user), acls) in changed {
             self.plan.steps.push(acl_step(stage, &user, acls));
@@ -190,7 +204,7 @@ impl Comparison<'_> {
             .filter(|quota| !declared.quotas.contains_key(&quota.entity))
         {
             let user = quota.entity.user.as_ref().and_then(Name::exact);
-            if self.prunes(user.as_deref()) {
+            if self.prunes(user.as_deref()) && is_expressible_entity(&quota.entity) {
                 self.quota(&quota.entity, Some(quota), &Limits::new());
             } else {
                 self.plan.leave("quotas", quota.entity.to_string());
@@ -233,7 +247,10 @@ impl Comparison<'_> {
 
 fn acl_step(stage: Stage, user: &str, acls: Vec<Acl>) -> Step {
     let texts = Vec::from_iter(acls.iter().map(Acl::text));
-    if matches!(stage, Stage::NewDenials | Stage::NewRights) {
+    if matches!(
+        stage,
+        Stage::OwnRights | Stage::NewDenials | Stage::NewRights
+    ) {
         let details = texts
             .into_iter()
             .map(|text| Detail::new("acl", None, Some(text)));

@@ -7,13 +7,13 @@ use laminarmq_admin::configs::{ConfigPlan, plan_configs};
 use laminarmq_admin::{Admin, ClientError, Missing, NewTopic, Resource, SettingChange};
 use laminarmq_control::losses::ConfigTarget;
 use laminarmq_control::messages::Request;
-use laminarmq_control::queues::configs::LETTER_HEADER_BYTES_MAX;
+use laminarmq_control::queues::configs::{DELAY_MAX, LETTER_HEADER_BYTES_MAX, TAKES_LETTERS};
 use laminarmq_control::queues::{DEAD_LETTER_PREFIX, NewQueue};
 use laminarmq_text::failure::Failure;
 use serde::de::IgnoredAny;
 
 use super::topics::{MESSAGE_BYTES, group_configs};
-use super::{Action, Options, Plan, Step, reason};
+use super::{Action, Options, Plan, Stage, Step, reason};
 use crate::apply::file::Declared;
 use crate::apply::state::{State, question};
 use crate::losses;
@@ -22,7 +22,10 @@ use crate::topic_config::{Cleanup, Configs};
 
 /// Whether a change of this config can delete records.
 pub(in crate::apply) fn is_limit(config: &str) -> bool {
-    config == "cleanup.policy" || config.contains("retention.") || config.starts_with("remote.")
+    // A delay is added to the retention, and it suspends a default of compaction, as taking dead letters does.
+    ["cleanup.policy", DELAY_MAX, TAKES_LETTERS].contains(&config)
+        || config.contains("retention.")
+        || config.starts_with("remote.")
 }
 
 pub(super) async fn all(
@@ -56,6 +59,7 @@ pub(super) async fn all(
         match checked {
             Ok(()) => plan.steps.push(step),
             Err(failure) => {
+                plan.lacks_denials |= step.stage == Stage::NewDenials;
                 let place = step.place.take().unwrap_or_else(|| step.title());
                 plan.conflicts.push(format!("{place}: {}", reason(failure)));
             }

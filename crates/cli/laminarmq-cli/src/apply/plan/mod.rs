@@ -4,6 +4,7 @@
 //! without changes sends nothing for a single resource.
 
 mod access;
+mod caller;
 mod check;
 mod protected;
 mod schemas;
@@ -56,12 +57,17 @@ pub(super) struct Plan {
     pub(super) warnings: Vec<String>,
     /// Names by their kind of resource.
     pub(super) undeclared: BTreeMap<&'static str, Vec<String>>,
+    /// Whether new denials are among the conflicts.
+    #[serde(skip)]
+    pub(super) lacks_denials: bool,
 }
 
 /// An interrupted run never leaves a user with a right that neither the earlier state nor the files have. So denials come first
 /// and go last, and a user gets a password once the old rights of its name are gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
+    /// Those of the caller on a cluster that is open to all until it has an ACL.
+    OwnRights,
     NewDenials,
     /// Otherwise the creation of their queues would create them, without their declared configs.
     DeadLetters,
@@ -73,8 +79,8 @@ pub(super) enum Stage {
     OldRights,
     Users,
     OldDenials,
-    /// What may take away the caller's right to continue.
-    Caller,
+    /// The caller cannot log in again afterwards.
+    OwnPassword,
 }
 
 #[derive(Debug, Serialize)]

@@ -3,24 +3,22 @@
 use std::collections::BTreeSet;
 
 use laminarmq_admin::acls::{
-    self, Acl, CLUSTER, CLUSTER_NAME, Operation, Pattern, TOPIC, USER_PREFIX, principal,
+    self, Acl, CLUSTER, CLUSTER_NAME, Operation, Pattern, TOPIC, principal,
 };
 use laminarmq_admin::quotas::Name;
 use laminarmq_admin::{ClientError, Missing};
-use laminarmq_control::SecurityProtocol;
 use laminarmq_control::explain::{Question, Reason};
 use laminarmq_control::mirrors::GRANTS_TOPIC;
 use laminarmq_text::failure::Failure;
 
+use super::caller::Caller;
 use super::{Options, Session};
 use crate::apply::file::Declared;
 use crate::apply::state::{State, question};
-use crate::login;
 use crate::mirrors::grants::Mirrored;
 
 pub(super) struct Protected {
-    /// `None`: Kafka does not say for whom a certificate or a token stands.
-    pub(super) caller: Option<String>,
+    pub(super) caller: Option<Caller>,
     /// Empty unless the plan prunes.
     pub(super) users: BTreeSet<String>,
     /// A mirror would create them again.
@@ -35,22 +33,24 @@ impl Protected {
         options: Options,
     ) -> Result<Self, Failure> {
         let mut protected = Self {
-            caller: caller(session, state).await,
+            caller: Caller::read(session, state).await,
             users: BTreeSet::new(),
             mirrored: mirrored(session, state, options).await?,
         };
         if !options.prunes {
             return Ok(protected);
         }
-        let Some(caller) = protected.caller.clone() else {
+        let Some(caller) = &protected.caller else {
             let failure = Failure::failed(
                 "--prune cannot tell which user runs this command, and might lock it out",
             );
             return Err(failure.hint("log in with a password"));
         };
-        protected.users.insert(caller);
+        protected.users.insert(caller.name.clone());
         let present = state.acls.iter().flatten().flatten();
-        for acl in present.filter(|acl| is_of_cluster(acl) || protected.mirrored.has_acl(acl)) {
+        for acl in
+            present.filter(|acl| is_of_cluster(acl, state) || protected.mirrored.has_acl(acl))
+        {
             protected.users.extend(acl.user().map(str::to_owned));
         }
         for user in names(state) {
@@ -66,10 +66,13 @@ impl Protected {
     }
 }
 
-/// Only brokers need `cluster-action`, and only a mirror needs its list of grants.
-fn is_of_cluster(acl: &Acl) -> bool {
+/// Only brokers need `cluster-action`, and only a mirror needs its list of grants. Those of Kafka often have it as a part of `all`.
+fn is_of_cluster(acl: &Acl, state: &State) -> bool {
     let is_of_mirror = acl.pattern == Pattern::literal(TOPIC, GRANTS_TOPIC);
-    !acl.denies() && (is_of_mirror || acl.operation == Operation::ClusterAction as i8)
+    let action = Operation::ClusterAction as i8;
+    let is_of_broker = acl.pattern.resource_type == CLUSTER
+        && (acl.operation == action || (!state.has_control && acl.includes(action)));
+    !acl.denies() && (is_of_mirror || is_of_broker)
 }
 
 /// Of all that have a password, an ACL or a quota.
@@ -80,22 +83,6 @@ fn names(state: &State) -> BTreeSet<String> {
     let quotas = state.quotas.iter().flatten();
     names.extend(quotas.filter_map(|quota| quota.entity.user.as_ref().and_then(Name::exact)));
     names
-}
-
-async fn caller(session: &Session, state: &State) -> Option<String> {
-    let login = login::effective(&session.client);
-    if login.protocol == SecurityProtocol::Plaintext {
-        return Some("ANONYMOUS".to_owned());
-    }
-    if login.user.is_some() || !state.has_control {
-        return login.user;
-    }
-    let question = question(Operation::Describe, CLUSTER, CLUSTER_NAME);
-    let principal = acls::explain(&session.admin, question)
-        .await
-        .ok()?
-        .principal;
-    Some(principal.trim_start_matches(USER_PREFIX).to_owned())
 }
 
 async fn is_super_user(session: &Session, state: &State, user: &str) -> Result<bool, ClientError> {

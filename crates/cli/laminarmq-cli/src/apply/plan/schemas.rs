@@ -1,5 +1,7 @@
 //! Compares the declared schemas with the latest versions of their subjects.
 
+use std::collections::BTreeSet;
+
 use laminarmq_schema::Definition;
 use serde_json::json;
 
@@ -17,6 +19,11 @@ pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Decla
                 .push(format!("cannot list the schemas: {error}"));
         }
     };
+    let topics = declared.topics.values();
+    let subjects = BTreeSet::from_iter(topics.flat_map(|topic| topic.schemas.keys()));
+    for subject in latest.keys().filter(|subject| !subjects.contains(subject)) {
+        plan.leave("schemas", subject);
+    }
     for topic in declared.topics.values() {
         for (subject, wanted) in &topic.schemas {
             let present = latest.get(subject);

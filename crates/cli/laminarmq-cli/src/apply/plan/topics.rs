@@ -11,6 +11,7 @@ use crate::apply::file::Declared;
 use crate::apply::file::topics::{DeclaredTopic, is_managed};
 use crate::apply::state::State;
 use crate::tiering::end;
+use crate::topic::add_partitions::effect_on_queue;
 use crate::topic::alter_config::effect_on_jobs;
 use crate::topic::typed_setting::readable;
 use crate::topic_config::Configs;
@@ -154,6 +155,9 @@ impl Comparison<'_> {
                     Some(total.to_string()),
                 );
                 self.push(Verb::Alter, Action::Partitions(growth), vec![detail]);
+                if self.wanted.queue.is_some() {
+                    self.plan.warnings.push(effect_on_queue(self.name));
+                }
             }
         }
         let before = chosen.replicas;
