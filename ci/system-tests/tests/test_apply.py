@@ -177,12 +177,29 @@ def test_a_loss_or_a_conflict_prevents_all_changes(secured, tmp_path):
         ('[topics.b]\ncompression.type = "none of them"', "compression.type"),
         ("[queues.q]\npartitions = 3\nmax-held = 2", "allow at least 3"),
         ('[users.ann]\npassword-env = "UNSET_PASSWORD"', "is not set"),
+        ('[topics."b.c"]\n[topics.b_c]', "only in dots and underscores"),
+        ("[queues.q]\n[topics.dlq_q]", "only in dots and underscores"),
+        ('[users.ANONYMOUS]\npassword-env = "SHOP_PASSWORD"', "choose another name"),
     ]:
         result = secured.run("apply", write(tmp_path, f"[topics.0]\n{text}"), "--yes", status=1)
         assert cause in result.stderr
         assert export(secured) == before
     apply(secured, write(tmp_path, "[topics.a]"), "--allow-data-loss")
     assert export(secured)["topics"] == {"a": {"partitions": 2}}
+
+
+def test_a_schema_precedes_the_topic_that_requires_it(unchanged, tmp_path):
+    path = write(tmp_path, '[topics.a]\nschema = "order.avsc"\n"schema.validation" = "value"')
+    assert titles(apply(unchanged, path, "--dry-run")) == ["create schema a-value", "create topic a"]
+
+
+def test_configs_of_kafka_3_and_queues_for_dead_letters(secured, tmp_path):
+    path = write(tmp_path, '[topics.a]\nmessage.format.version = "3.0-IV1"\n[queues.q]')
+    assert "message.format.version is left out" in apply(secured, path)["warnings"][0]
+    secured.run("queue", "delete", "dlq.q", "--yes")
+    assert "lacks `dlq.q`" in apply(secured, path, "--check")["warnings"][1]
+    apply(secured, path, write(tmp_path, '[queues."dlq.q"]\nschema = "order.avsc"', "letters.toml"))
+    assert "schema" in export(secured, "--schemas", "schemas")["queues"]["dlq.q"]
 
 
 def test_state_of_operations_is_neither_changed_nor_exported(tmp_path):
@@ -213,7 +230,8 @@ def test_denials_pruning_and_passwords(secured, tmp_path, monkeypatch):
     assert "cannot list the ACLs" in secured.run_plain("apply", path, "--check", *as_shop, status=1).stderr
     assert secured.run_plain("cluster", "export", *as_shop, status=1).stdout == ""
 
-    pruned = apply(secured, write(tmp_path, ""), "--prune")
+    assert "declare no users" in secured.run("apply", "-", "--prune", input="", status=1).stderr
+    pruned = apply(secured, write(tmp_path, ""), "--prune", "--yes")
     assert titles(pruned) == ["delete quota the default client id", "delete acl shop", "delete user shop"]
     assert export(secured).keys() == {"topics", "queues"}
 
@@ -226,7 +244,7 @@ def test_pruning_keeps_the_caller_and_what_a_mirror_owns(secured, tmp_path):
     secured.append(grants, [{"key": 'acl [2,"a",3,"User:mirrored","*",3,3]', "value": "source"}], format="records")
     write(tmp_path, PASSWORD, "shop.password")
     as_shop = ["--security", "sasl_plaintext", "--user", "shop", "--password-file", "shop.password"]
-    pruned = secured.run_plain("apply", write(tmp_path, ""), "--prune", "--json", *as_shop)
+    pruned = secured.run_plain("apply", write(tmp_path, ""), "--prune", "--yes", "--json", *as_shop)
     assert titles(json.loads(pruned.stdout)) == ["delete acl old"]
 
 
@@ -337,7 +355,7 @@ def test_serve_skips_only_the_doubtful_changes(tmp_path):
         node.start()
         wait_for_log(node, "ready kafka=")
         append_old(node, "a", 1)
-        write(tmp_path, '[topics.a]\npartitions = 1\nflush = "os"\n[topics.b]')
+        write(tmp_path, '[topics.a]\npartitions = 1\nflush = "os"\n[topics.b]\nreplicas = 3')
         node.restart()
         wait_for_log(node, "(?s)ready kafka=.*ready kafka=")
         assert export(node)["topics"] == {"a": {"partitions": 2, "retention": "forever", "flush": "os"}, "b": {"partitions": 1}}

@@ -26,6 +26,6 @@ pub mod tokens;
 pub mod usage;
 
 pub use host_port::{HostPort, host_name};
-pub use laminarmq_types::access::OPERATOR_PREFIX;
+pub use laminarmq_types::access::{OPERATOR_PREFIX, user_name_flaw};
 pub use local_brokers::{LocalBrokers, LocalName};
 pub use security_protocol::SecurityProtocol;

@@ -7,10 +7,10 @@ use crate::RequestContext;
 use laminarmq_metadata::access::{Subject, Verdict};
 use laminarmq_metadata::{
     CredentialChanges, SALT_BYTES_MAX, ScramCredential, ScramMechanism, SecurityCommand,
-    USER_BYTES_MAX, USER_NAME_BYTES_MAX, UserCommand, Users,
+    USER_BYTES_MAX, UserCommand, Users,
 };
 use laminarmq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
-use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
+use laminarmq_types::access::{Principal, user_name_flaw};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -165,22 +165,7 @@ fn add(
 }
 
 fn check_name(name: &str) -> Result<(), AdminError> {
-    let why = match name {
-        "" => "the name of the user is empty".into(),
-        "*" => "`*` stands for all users in ACLs; choose another name".into(),
-        "ANONYMOUS" => "`ANONYMOUS` stands for clients without a login; choose another name".into(),
-        _ if name.starts_with(OPERATOR_PREFIX) => {
-            format!("names that start with `{OPERATOR_PREFIX}` are reserved for nodes").into()
-        }
-        _ if name.len() > USER_NAME_BYTES_MAX => {
-            format!("the name of the user is longer than {USER_NAME_BYTES_MAX} bytes").into()
-        }
-        _ if name.contains(char::is_control) => {
-            "the name of the user has a control character".into()
-        }
-        _ => return Ok(()),
-    };
-    Err(AdminError::Credential(why))
+    user_name_flaw(name).map_or(Ok(()), |why| Err(AdminError::Credential(why.into())))
 }
 
 fn credential(

@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+pub use laminarmq_types::access::USER_NAME_BYTES_MAX;
+
 pub const USERS_MAX: usize = 10_000;
-pub const USER_NAME_BYTES_MAX: usize = 256;
 pub const SALT_BYTES_MAX: usize = 128;
 
 /// The output of SHA-512.

@@ -53,7 +53,7 @@ Examples:
 
 It removes the configs of declared topics and queues that the files lack, and likewise the ACLs and
 quotas of declared users. It never deletes a topic, a queue or a schema. --yes confirms the removal
-of denials, but no loss of records.";
+of denials, and --prune with files that declare no users, ACLs or quotas, but no loss of records.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ApplyArgs {

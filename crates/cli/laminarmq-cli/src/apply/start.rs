@@ -22,14 +22,32 @@ const LOG_TARGET: &str = "laminarmq::serve::apply";
 
 /// The checked content of the file or directory of `serve --apply`.
 #[derive(Debug, Clone)]
-pub struct StartFile(Arc<Declared>);
+pub struct StartFile {
+    declared: Arc<Declared>,
+    /// What a single node cannot have, and `declared` therefore lacks.
+    skipped: Vec<String>,
+}
 
 impl StartFile {
     /// Fails if it is malformed.
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let paths = [path.to_owned()];
-        let declared = on_stack_for_schemas(move || Declared::read(&paths))?;
-        Ok(Self(Arc::new(declared)))
+        let mut declared = on_stack_for_schemas(move || Declared::read(&paths))?;
+        // The files of a cluster also serve its tests, which need the topics nevertheless.
+        let mut skipped = Vec::new();
+        for (name, topic) in &mut declared.topics {
+            if let Some(count) = topic.replicas.take_if(|count| *count > 1) {
+                skipped.push(format!(
+                    "{}: {count} replicas of `{name}`: a single node has one",
+                    topic.place
+                ));
+                if let Some(queue) = &mut topic.queue {
+                    queue.replicas = None;
+                }
+            }
+        }
+        let declared = Arc::new(declared);
+        Ok(Self { declared, skipped })
     }
 
     /// Blocks. `listening` is a port of a single node for clients. Returns whether nothing was skipped, and logs what was.
@@ -37,7 +55,7 @@ impl StartFile {
         let applied = on_stack_for_schemas(move || {
             let mut is_complete = false;
             on_client_runtime(async {
-                is_complete = apply(&self.0, listening).await?;
+                is_complete = apply(&self.declared, self.skipped, listening).await?;
                 Ok(())
             })?;
             Ok(is_complete)
@@ -74,9 +92,12 @@ async fn connect(mut listening: SocketAddr) -> Result<Session, Failure> {
     })
 }
 
-async fn apply(declared: &Declared, listening: SocketAddr) -> Result<bool, Failure> {
+async fn apply(
+    declared: &Declared,
+    mut skipped: Vec<String>,
+    listening: SocketAddr,
+) -> Result<bool, Failure> {
     let mut session = connect(listening).await?;
-    let mut skipped = Vec::new();
     if declared.has_schemas() {
         match registry::of_brokers(&session.client).await {
             Ok(registry) => session.registry = Some(registry),

@@ -19,6 +19,7 @@ pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 pub const BACKOFF: &str = "share.retry.backoff.ms";
 pub const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
 pub const LEASE: &str = "share.record.lock.duration.ms";
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// The name of a config, and its value if the option is given.
 pub type OptionConfig = (&'static str, Option<String>);

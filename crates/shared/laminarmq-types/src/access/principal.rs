@@ -7,6 +7,31 @@ use std::sync::Arc;
 /// With the id of a node, the name under which commands on that node's machine log in. No user has such a name.
 pub const OPERATOR_PREFIX: &str = "laminarmq-node-";
 
+/// Limits the name of a user with a password.
+pub const USER_NAME_BYTES_MAX: usize = 256;
+
+/// Says why no user with a password can have this name.
+#[must_use]
+pub fn user_name_flaw(name: &str) -> Option<String> {
+    Some(match name {
+        "" => "the name of the user is empty".to_owned(),
+        "*" => "`*` stands for all users in ACLs; choose another name".to_owned(),
+        "ANONYMOUS" => {
+            "`ANONYMOUS` stands for clients without a login; choose another name".to_owned()
+        }
+        _ if name.starts_with(OPERATOR_PREFIX) => {
+            format!("names that start with `{OPERATOR_PREFIX}` are reserved for nodes")
+        }
+        _ if name.len() > USER_NAME_BYTES_MAX => {
+            format!("the name of the user is longer than {USER_NAME_BYTES_MAX} bytes")
+        }
+        _ if name.contains(char::is_control) => {
+            "the name of the user has a control character".to_owned()
+        }
+        _ => return None,
+    })
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Principal {
     /// A client of a listener without logins: `User:ANONYMOUS` in ACLs.

@@ -116,7 +116,9 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
                 .hint("an export needs the right describe-configs on all topics, and on the groups of queues")
         })?;
         let keys = keys(topic, chosen, is_queue.then_some(&flags));
-        if state.source_of(name).is_some() && is_usual_for_letters(&keys) {
+        let subjects = SCHEMAS.map(|(_, ending)| format!("{name}{ending}"));
+        let has_schema = subjects.iter().any(|subject| schemas.contains_key(subject));
+        if state.source_of(name).is_some() && is_usual_for_letters(&keys) && !has_schema {
             continue;
         }
         document.table(if is_queue { "queues" } else { "topics" }, name);

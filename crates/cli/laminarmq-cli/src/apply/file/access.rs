@@ -158,6 +158,10 @@ pub(in crate::apply) fn entity_of(user: &str) -> Entity {
 }
 
 impl Access {
+    pub(in crate::apply) fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.quotas.is_empty() && self.listed.is_empty()
+    }
+
     pub(in crate::apply) fn acls(&self) -> BTreeSet<Acl> {
         let of_roles = self.users.values().flat_map(|user| user.rights.values());
         of_roles.flatten().chain(&self.listed).cloned().collect()

@@ -6,6 +6,7 @@
 mod access;
 mod caller;
 mod check;
+mod names;
 mod protected;
 mod schemas;
 mod topics;
@@ -69,10 +70,11 @@ pub(super) enum Stage {
     /// Those of the caller on a cluster that is open to all until it has an ACL.
     OwnRights,
     NewDenials,
+    /// Before a topic requires them. They are also the likeliest to fail, because a registry cannot check a right in advance.
+    Schemas,
     /// Otherwise the creation of their queues would create them, without their declared configs.
     DeadLetters,
     Topics,
-    Schemas,
     Quotas,
     /// Before the old ones go, because a single rejection ends a producer whose right is only being reworded.
     NewRights,
@@ -206,7 +208,23 @@ impl Plan {
         }
         plan.steps.sort_by_key(|step| step.stage);
         check::all(&mut plan, &session.admin, &state, declared, options).await?;
+        names::check(&mut plan, &state);
+        if declared.access.is_empty() {
+            plan.doubt_deletions(declared);
+        }
         Ok(plan)
+    }
+
+    /// Files without users, ACLs and quotas may be the wrong ones, or the output of a command that has failed.
+    fn doubt_deletions(&mut self, declared: &Declared) {
+        if declared.topics.is_empty() {
+            self.warnings.push("the files declare nothing".to_owned());
+        }
+        for step in &mut self.steps {
+            if step.verb == Verb::Delete && step.risk.is_none() {
+                step.risk = Some("the files declare no users, ACLs or quotas at all");
+            }
+        }
     }
 
     fn leave(&mut self, kind: &'static str, name: impl Into<String>) {

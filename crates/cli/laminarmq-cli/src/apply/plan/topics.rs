@@ -3,7 +3,7 @@
 use laminarmq_admin::topics::{Partitions, plan_partitions};
 use laminarmq_admin::{NewTopic, SettingChange, Topic};
 use laminarmq_control::chosen::Chosen;
-use laminarmq_control::queues::configs::ENABLE;
+use laminarmq_control::queues::configs::{DEAD_LETTER_TOPIC, ENABLE};
 use laminarmq_control::queues::{DEAD_LETTER_PREFIX, NewQueue};
 
 use super::{Action, Detail, Plan, Stage, Step, Verb};
@@ -17,6 +17,8 @@ use crate::topic::typed_setting::readable;
 use crate::topic_config::Configs;
 
 pub(super) const MESSAGE_BYTES: &str = "max.message.bytes";
+/// An export of Kafka 3 has them. They concern formats of records that laminarmq and Kafka 4 lack.
+const OBSOLETE: [&str; 2] = ["message.downconversion.enable", "message.format.version"];
 
 pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared) {
     for (name, wanted) in &declared.topics {
@@ -31,6 +33,9 @@ pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared) {
             (Some(topic), Some(chosen)) => comparison.alter(topic, chosen),
             (Some(_), None) => comparison.conflict("you may not describe its configs"),
         }
+        if wanted.queue.is_some() {
+            warn_of_missing_letters(plan, state, declared, name);
+        }
     }
     for name in state.topics.keys() {
         if !declared.topics.contains_key(name) && state.source_of(name).is_none() {
@@ -41,6 +46,22 @@ pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared) {
             };
             plan.leave(kind, name);
         }
+    }
+}
+
+/// It is no step, because the list of topics also lacks those that the caller may not describe.
+fn warn_of_missing_letters(plan: &mut Plan, state: &State, declared: &Declared, queue: &str) {
+    let chosen = state.chosen.get(queue);
+    let of_group = chosen.and_then(|chosen| chosen.of_group.as_ref());
+    let letters = format!("{DEAD_LETTER_PREFIX}{queue}");
+    if of_group.is_some_and(|configs| !configs.contains_key(DEAD_LETTER_TOPIC))
+        && !state.holds_letters(queue)
+        && !state.topics.contains_key(&letters)
+        && !declared.topics.contains_key(&letters)
+    {
+        plan.warnings.push(format!(
+            "queue `{queue}` lacks `{letters}` for its dead letters, or you may not describe that; declare [queues.\"{letters}\"] to create it"
+        ));
     }
 }
 
@@ -81,6 +102,20 @@ impl Comparison<'_> {
         self.plan.steps.push(step);
     }
 
+    /// The declared configs, without the obsolete ones if the cluster is laminarmq.
+    fn possible_configs(&mut self) -> Configs {
+        let mut configs = self.wanted.configs.clone();
+        for name in OBSOLETE {
+            if self.state.has_control && configs.remove(name).is_some() {
+                self.plan.warnings.push(format!(
+                    "{}: the config {name} is left out: only Kafka before version 4 has it",
+                    self.wanted.place
+                ));
+            }
+        }
+        configs
+    }
+
     fn create(&mut self) {
         let wanted = self.wanted;
         let counts = [
@@ -92,12 +127,13 @@ impl Comparison<'_> {
             details.extend(count.map(|count| Detail::new(key, None, Some(count.to_string()))));
         }
         let Some(queue) = &wanted.queue else {
-            details.extend(differences(&Configs::new(), &wanted.configs).1);
+            let configs = self.possible_configs();
+            details.extend(differences(&Configs::new(), &configs).1);
             let topic = NewTopic {
                 name: self.name.to_owned(),
                 partitions: wanted.partitions,
                 replicas: wanted.replicas,
-                configs: wanted.configs.clone().into_iter().collect(),
+                configs: configs.into_iter().collect(),
             };
             return self.push(Verb::Create, Action::CreateTopic(topic), details);
         };
@@ -193,7 +229,7 @@ impl Comparison<'_> {
 
     fn alter_configs(&mut self, chosen: &Chosen) {
         let declared = self.wanted;
-        let wanted = &declared.configs;
+        let wanted = &self.possible_configs();
         // The broker stores these by itself.
         let is_of_broker = |name: &str| match name {
             "cleanup.policy" => chosen.has_default_cleanup,

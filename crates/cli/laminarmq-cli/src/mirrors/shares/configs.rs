@@ -6,6 +6,7 @@ use futures_util::{StreamExt, stream};
 use laminarmq_client::{Client, ClientError, Missing, Resource, SettingChange, SettingSource};
 use laminarmq_control::mirrors::Remark;
 use laminarmq_control::queues::DEAD_LETTER_PREFIX;
+use laminarmq_control::queues::configs::DEAD_LETTER_TOPIC;
 
 use super::Scope;
 use crate::mirrors::configs::{alter_each, rejection};
@@ -13,8 +14,6 @@ use crate::mirrors::context::Mirror;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::QUERIES_AT_ONCE;
 use crate::topic_config::Configs;
-
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// Those that are set for the group.
 pub(in crate::mirrors) async fn set_configs(
