@@ -276,9 +276,9 @@ def healthy(nodes):
     eventually("a healthy cluster", lambda: all(map(is_healthy, nodes)))
 
 
-def metadata_leader(nodes):
+def metadata_leader(nodes, *login):
     """Returns its id."""
-    quorum = nodes[0].run("kafka-metadata-quorum", "describe", "--status").stdout
+    quorum = nodes[0].run("kafka-metadata-quorum", *login, "describe", "--status").stdout
     return int(re.search(r"LeaderId:\s*(\d)", quorum)[1])
 
 

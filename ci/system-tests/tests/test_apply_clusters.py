@@ -1,5 +1,6 @@
 """`laminarmq apply` with a node that fails, with many resources, and with Apache Kafka."""
 
+import itertools
 import json
 import os
 import re
@@ -7,7 +8,8 @@ import subprocess
 
 import pytest
 from apache_kafka import Kafka
-from brokers import BINARY, Node, cluster, eventually, metadata_leader
+from brokers import BINARY, Node, cluster, eventually, kafka_settings, metadata_leader
+from confluent_kafka.admin import AdminClient, NewTopic
 from declarations import PASSWORD, apply, export, titles, toml, write
 
 
@@ -31,7 +33,8 @@ def test_a_run_survives_the_leader_of_three_secured_nodes_and_an_interruption(tm
         brokers = ["-b", ",".join(node.kafka for node in nodes), *login]
         declared = many(40, 10) | {"queues": {"q": {"max-deliveries": 3}}}
         path = write(tmp_path, toml(declared))
-        leader = nodes[metadata_leader(nodes) - 1]
+        operator = nodes[0].directory / "data/security/operator.properties"
+        leader = nodes[metadata_leader(nodes, "--command-config", operator) - 1]
         survivor = next(node for node in nodes if node is not leader)
 
         def start_until(topic):
@@ -57,6 +60,15 @@ def requests(node):
     return sum(map(int, counts))
 
 
+def create_at_once(node, numbers):
+    """`apply` sends a request for each new topic, which takes minutes in a development build."""
+    admin = AdminClient(kafka_settings(node))
+    for some in itertools.batched(numbers, 250, strict=False):
+        topics = [NewTopic(f"t{number}", 1, config={"retention.ms": str(30 * 86_400_000)}) for number in some]
+        for created in admin.create_topics(topics, operation_timeout=120, request_timeout=120).values():
+            created.result()
+
+
 @pytest.mark.slow
 def test_the_requests_of_a_run_without_changes_grow_only_with_the_pages(tmp_path):
     with cluster(tmp_path, logins=True) as [node]:
@@ -64,6 +76,7 @@ def test_the_requests_of_a_run_without_changes_grow_only_with_the_pages(tmp_path
         counts = []
         for topics, users in (2, 1), (2000, 500):
             path = write(tmp_path, toml(many(topics, users)))
+            create_at_once(node, range(2, topics))
             subprocess.run([BINARY, "apply", path, "-b", node.kafka, *login], check=True, stdout=subprocess.DEVNULL)
             before = requests(node)
             assert apply(node, path, *login)["changes"] == []
