@@ -3,11 +3,13 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import wire
 from brokers import eventually, values
 from queues import Queue
 
 REJECTED = (422, "invalid_request")
 REPLACED = (409, "job_replaced")
+INVALID_RECORD = 87
 
 
 def show(queue, job, **query):
@@ -107,3 +109,12 @@ def test_concurrent_replacements_on_three_nodes_store_one_job(trio):
     assert len(stored) == 2
     queue.reaches(ready=2, dead=0)
     eventually("both new jobs", lambda: sorted(values(queue.peek())) == sorted(stored))
+
+
+def test_a_kafka_client_cannot_use_the_producer_id_of_a_replacement(node):
+    queue = Queue.create([node], "reserved-producers")
+    queue.send("kept")
+    connection = wire.Connection(node, None)
+    for of_job_or_letter in [0x200 << 52, 0x201 << 52]:
+        assert connection.produce(queue.name, wire.batch_of(of_job_or_letter, 0, b"rejected")) == INVALID_RECORD
+    assert values(queue.peek()) == ["kept"]

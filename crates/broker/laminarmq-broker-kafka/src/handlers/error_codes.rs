@@ -67,6 +67,7 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::TransactionDenied => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
         ProduceError::NoRecords
         | ProduceError::TooManyHeaders(_)
+        | ProduceError::ReservedProducer(_)
         | ProduceError::Keys(_)
         | ProduceError::SchemaIds(_)
         | ProduceError::Jobs(_)

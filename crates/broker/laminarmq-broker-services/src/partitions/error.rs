@@ -33,6 +33,8 @@ pub enum ProduceError {
         "a record has {0} headers, more than the maximum of {HEADERS_MAX}; move their data into the value"
     )]
     TooManyHeaders(u32),
+    #[error("the producer id {0} is reserved for the broker; use one that InitProducerId returns")]
+    ReservedProducer(i64),
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]

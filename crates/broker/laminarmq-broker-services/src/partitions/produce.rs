@@ -8,7 +8,7 @@ use crate::client::produce::REDRIVE_CLIENT_ID;
 use crate::queues::batch_checks;
 use crate::security::access::{Permit, Topic, op};
 use crate::transactions::Transactional;
-use crate::{NodeContext, Principal};
+use crate::{NodeContext, Origin, Principal};
 use bytes::Bytes;
 use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::base::routing::{AppendReply, Handover, append_input};
@@ -25,6 +25,7 @@ use laminarmq_shard::{Ack, Append, Appended};
 use laminarmq_types::ShardError;
 use laminarmq_types::limits::BATCH_BYTES_MAX;
 use laminarmq_types::queues::dead_letter;
+use laminarmq_types::queues::replacement::is_replacing;
 use laminarmq_types::transactions::{Join, Participant, Producer};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -143,6 +144,7 @@ impl<'a> PartitionService<'a> {
             _ => (check(context, settings, limits, records, validate)?, None),
         };
         self.check_headers(&batch)?;
+        self.check_producer(&batch)?;
         let shard = self.shard_of(group)?;
         let mut ids = None;
         if let Some(sent) = sent {
@@ -233,6 +235,16 @@ impl<'a> PartitionService<'a> {
         } else {
             Ok(None)
         }
+    }
+
+    /// Only the HTTP API replaces jobs and letters, after it has checked the right Read too.
+    #[inline]
+    fn check_producer(self, batch: &CheckedBatch) -> Result<(), ProduceError> {
+        let id = batch.header().producer_id;
+        if is_replacing(id) && matches!(self.caller.origin, Origin::Listener { .. }) {
+            return Err(ProduceError::ReservedProducer(id));
+        }
+        Ok(())
     }
 
     /// Dead letters and redriven jobs have further headers, and must be stored nevertheless.
