@@ -3,7 +3,7 @@
 import contextlib
 import json
 
-from brokers import eventually, kafka_settings, known_to_all
+from brokers import cluster, eventually, kafka_settings, known_to_all
 from confluent_kafka import Consumer, TopicPartition
 
 
@@ -33,6 +33,23 @@ def test_partitions_without_a_commit_count_from_their_start(trio):
     eventually("the lag with one commit", lambda: unread(trio, "stuck") == ({19}, 3))
     partitions = trio[1].get("groups/stuck")["partitions"]
     assert [(row["committed"], row["unread"]) for row in partitions] == [(7, 3), (None, 8), (None, 8)]
+
+
+def test_the_lag_is_unknown_while_a_partition_has_no_leader(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        path = nodes[0].create("spread", 3, replication_factor=1)
+        known_to_all(nodes, "spread")
+        nodes[0].append(path, [{"partition": number % 3, "value": number} for number in range(30)])
+        offsets = [{"topic": "spread", "partition": number, "offset": 0} for number in range(3)]
+        nodes[0].call("POST", "groups/reader/offsets", {"offsets": offsets})
+
+        def lags():
+            return [(group["lag"], group["unread"]) for group in nodes[0].get("groups")["groups"]]
+
+        eventually("the whole lag", lambda: lags() == [(30, 30)])
+        coordinator = nodes[0].get("groups/reader")["coordinator"]
+        nodes[1 if coordinator == 3 else 2].kill()
+        eventually("the unknown lag", lambda: lags() == [(None, None)])
 
 
 def test_a_plan_skips_and_deletes_no_more_than_it_has_shown(node):

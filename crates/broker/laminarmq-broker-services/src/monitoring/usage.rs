@@ -20,7 +20,7 @@ use laminarmq_coordinator::groups::{Answer, GroupError, GroupLag, GroupOverview,
 use laminarmq_metadata::TopicImage;
 use laminarmq_shard::PartitionStatus;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) async fn handle(
     context: RequestContext<'_>,
@@ -266,6 +266,23 @@ async fn stalls(context: RequestContext<'_>, group: String) -> Result<GroupStall
     Ok(node.monitoring.history.stalls(&lag, node.env.monotonic()))
 }
 
+/// The topics of these groups that have a partition without a leader. What a node remembers of its end is only a lower bound.
+fn leaderless_topics<'a>(
+    node: &NodeContext,
+    lags: impl Iterator<Item = &'a GroupLag>,
+) -> BTreeSet<String> {
+    let image = node.image();
+    let mut names = BTreeSet::from_iter(lags.flat_map(|lag| lag.topics.keys().cloned()));
+    names.retain(|name| {
+        image.topic(name).is_some_and(|topic| {
+            (0..)
+                .take(topic.topic.partitions.len())
+                .any(|number| node.leader_of(topic, number).is_none())
+        })
+    });
+    names
+}
+
 async fn of_groups(
     context: RequestContext<'_>,
     query: &GroupQuery,
@@ -286,14 +303,16 @@ async fn of_groups(
     listed.retain(|listing| topic.is_none() || lags.contains_key(&listing.group));
     let history = &context.node.monitoring.history;
     let now = context.node.env.monotonic();
+    let leaderless = leaderless_topics(context.node, lags.values().copied());
     let usage = listed.into_iter().map(|listing| {
         let lag = lags.get(&listing.group);
+        let known = lag.filter(|lag| !lag.topics.keys().any(|name| leaderless.contains(name)));
         let stalls = lag.map(|lag| history.stalls(lag, now)).unwrap_or_default();
         GroupUsage {
             state: listing.state.as_str().to_owned(),
             members: lag.map_or(0, |lag| lag.members),
-            lag: lag.and_then(|lag| lag.after_commits()),
-            unread: lag.and_then(|lag| lag.unread()),
+            lag: known.and_then(|lag| lag.after_commits()),
+            unread: known.and_then(|lag| lag.unread()),
             stalled_seconds: stalls.partitions.iter().map(|stall| stall.seconds).max(),
             is_progress_known: stalls.is_complete,
             name: listing.group,
