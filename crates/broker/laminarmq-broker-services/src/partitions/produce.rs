@@ -118,11 +118,10 @@ impl<'a> PartitionService<'a> {
         mut handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
         let context = self.context;
-        let topic = permit.name();
         if context.failure.is_set() {
             return Err(ShardError::Failed.into());
         }
-        let topic = self.writable(topic)?;
+        let topic = self.writable(permit.name())?;
         let participant = Participant {
             topic: topic.topic.id,
             partition,
