@@ -42,7 +42,7 @@ def settings(release):
         "Volumes": {"/" + DATA: {}},
         "ExposedPorts": {"9092/tcp": {}, "9094/tcp": {}, "8080/tcp": {}},
         "StopSignal": "SIGTERM",
-        "Healthcheck": {"Test": ["CMD", "/usr/bin/laminarmq", "cluster", "info"], "Interval": 10 * second,
+        "Healthcheck": {"Test": ["CMD", "/usr/bin/laminarmq", "cluster", "info", "--applied"], "Interval": 10 * second,
                         "Timeout": 10 * second, "StartPeriod": 60 * second, "Retries": 3},
         "Labels": {**labels(release, "laminarmq"), "org.opencontainers.image.licenses": "MIT OR Apache-2.0"},
     }

@@ -363,3 +363,68 @@ def test_serve_skips_only_the_doubtful_changes(tmp_path):
         node.stop()
         write(tmp_path, "[topics.a")
         assert node.start().process.wait(60) == 2
+
+
+def test_probes_wait_for_the_file(tmp_path):
+    topics = {f"t{number}": {} for number in range(10)}
+    node = Node(tmp_path / "probed", ["--apply", write(tmp_path, toml({"topics": topics}))])
+    with supervised(node):
+        node.start().ready()
+        assert (node.directory / "log").read_text().count("applied: create topic") == len(topics)
+    node = Node(tmp_path / "checked", node.flags)
+    with supervised(node):
+        node.start()
+        wait_for_log(node, "applied: create topic")
+        if node.run("cluster", "info", "--applied", status=None).returncode == 0:
+            assert (node.directory / "log").read_text().count("applied: create topic") == len(topics)
+        node.ready().run("cluster", "info", "--applied")
+
+
+def test_the_limit_of_partitions_counts_all_new_topics(unchanged, tmp_path):
+    topics = {f"t{number}": {"partitions": 500} for number in range(66)}
+    refused = unchanged.run("apply", write(tmp_path, toml({"topics": topics})), "--dry-run", status=1)
+    assert "the new topics do not fit together" in refused.stderr
+
+
+def test_a_schema_that_cannot_be_registered_is_a_conflict(secured, tmp_path):
+    reader = {"principal": "shop", "operation": "describe", "topic": "*"}
+    apply(secured, write(tmp_path, toml({"users": {"shop": {"password-env": "SHOP_PASSWORD"}}, "acls": [reader]})))
+    path = write(tmp_path, '[topics.a]\nschema = "order.avsc"')
+    admin = ["--security", "sasl_plaintext", "--user", "admin", "--password-file", "node/password"]
+    shop = ["--registry-user", "shop", "--registry-password-file", write(tmp_path, PASSWORD, "shop.password")]
+    assert "needs the right write on topic `a`" in secured.run_plain("apply", path, *admin, *shop, status=1).stderr
+    assert secured.send("PUT", "/mode", {"mode": "READONLY"}).status == 200
+    assert "is read-only" in apply(secured, path, status=1)["conflicts"][0]
+
+
+def test_the_last_acl_of_a_resource_needs_a_confirmation_if_that_opens_it(tmp_path):
+    def granting(*topics):
+        return write(tmp_path, toml({"users": {"shop": {"produce": list(topics)}}}))
+
+    with cluster(tmp_path / "node", flags=["--acl-mode", "allow-if-none"], logins=True) as nodes:
+        node = logged_in(nodes[0], tmp_path / "node")
+        apply(node, granting("a1", "b"))
+        apply(node, granting("a*", "b"))
+        assert "opens it to all users" in node.run("apply", granting("a*"), status=1).stderr
+        apply(node, granting("a*"), "--yes")
+
+
+def test_an_export_warns_of_a_long_default_retention(tmp_path):
+    with cluster(tmp_path / "node", flags=["--default-retention", "30d"]) as [node]:
+        apply(node, write(tmp_path, '[topics.a]\n[topics.b]\nretention = "30d"\n[queues.q]'))
+        exported = node.run("cluster", "export")
+        assert 'retention = "30d" of 1 topic, such as `a`' in exported.stderr
+        assert tomllib.loads(exported.stdout)["topics"]["a"] == {"partitions": 1}
+
+
+def test_the_size_limit_and_the_right_for_dead_letters(secured, tmp_path):
+    creator = {"principal": "shop", "operation": "create", "topic": "*"}
+    queues = {"q": {}, "dlq.q": {"max.message.bytes": "5MiB"}, "r": {"max.message.bytes": "2MiB"}}
+    apply(
+        secured,
+        write(tmp_path, toml({"queues": queues, "users": {"shop": {"password-env": "SHOP_PASSWORD"}}, "acls": [creator]})),
+    )
+    assert export(secured)["queues"] == {name: keys | {"partitions": 1} for name, keys in queues.items()}
+    as_shop = ["--security", "sasl_plaintext", "--user", "shop", "--password-file", write(tmp_path, PASSWORD, "shop.password")]
+    refused = secured.run_plain("apply", write(tmp_path, "[queues.new]"), *as_shop, status=1)
+    assert "--operation write --topic dlq.new" in refused.stderr

@@ -4,7 +4,7 @@ use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_services::monitoring::Behind;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// Phase of the broker's lifecycle. It only advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +34,7 @@ pub(crate) enum NotReady {
     Phase(Phase),
     Failed(String),
     Behind(Behind),
+    Applying,
 }
 
 impl fmt::Display for NotReady {
@@ -43,6 +44,7 @@ impl fmt::Display for NotReady {
             Self::Phase(Phase::Recovering) => "starting: recovering the partitions",
             Self::Phase(Phase::Serving) => "serving",
             Self::Phase(Phase::Stopping) => "stopping",
+            Self::Applying => "starting: applying the file of --apply",
             Self::Failed(reason) => return write!(f, "failed: {reason}"),
             Self::Behind(behind) => return behind.fmt(f),
         })
@@ -55,7 +57,7 @@ impl NotReady {
         match self {
             Self::Failed(_) => "failed: see the log of the broker".to_owned(),
             Self::Behind(Behind::Partitions { .. }) => "catching up with its partitions".to_owned(),
-            Self::Phase(_) | Self::Behind(Behind::Metadata) => self.to_string(),
+            Self::Phase(_) | Self::Applying | Self::Behind(Behind::Metadata) => self.to_string(),
         }
     }
 }
@@ -65,6 +67,7 @@ impl NotReady {
 pub struct Health {
     /// A [`Phase`].
     phase: Arc<AtomicU8>,
+    is_applying: Arc<AtomicBool>,
     pub(super) failure: FailStop,
 }
 
@@ -72,6 +75,7 @@ impl Health {
     pub fn new(failure: FailStop) -> Self {
         Self {
             phase: Arc::new(AtomicU8::new(Phase::Opening as u8)),
+            is_applying: Arc::default(),
             failure,
         }
     }
@@ -79,6 +83,24 @@ impl Health {
     /// Enters a phase. Has no effect if the broker is in a later one.
     pub fn enter(&self, phase: Phase) {
         self.phase.fetch_max(phase as u8, Ordering::AcqRel);
+    }
+
+    /// While the file of `serve --apply` is applied, the broker serves clients but does not report that it is ready.
+    pub fn set_applying(&self, is_applying: bool) {
+        self.is_applying.store(is_applying, Ordering::Release);
+    }
+
+    pub fn is_applying(&self) -> bool {
+        self.is_applying.load(Ordering::Acquire)
+    }
+
+    /// What probes and metrics report.
+    pub(super) fn reported_ready(&self) -> Result<(), NotReady> {
+        self.ready()?;
+        if self.is_applying() {
+            return Err(NotReady::Applying);
+        }
+        Ok(())
     }
 
     fn phase(&self) -> Phase {

@@ -202,7 +202,7 @@ const CAUGHT_UP: &str = "caught-up";
 async fn readyz(State(state): State<Arc<AppState>>, uri: Uri, headers: HeaderMap) -> Response {
     let mut parameters = uri.query().unwrap_or_default().split('&');
     let must_catch_up = parameters.any(|it| it.split('=').next() == Some(CAUGHT_UP));
-    let ready = state.health.ready().and_then(|()| {
+    let ready = state.health.reported_ready().and_then(|()| {
         let serving = state.serving.get().filter(|_| must_catch_up);
         serving.map_or(Ok(()), |serving| {
             serving.caught_up().map_err(NotReady::Behind)
@@ -248,7 +248,7 @@ async fn metrics(
     };
     // With many partitions this takes a while. A blocking thread keeps it from delaying the connections.
     let rendered = tokio::task::spawn_blocking(move || {
-        let ready = state.health.ready().is_ok();
+        let ready = state.health.reported_ready().is_ok();
         let serving = state.serving.get();
         state.metrics.render(ready, |out| {
             if let Some(serving) = serving {

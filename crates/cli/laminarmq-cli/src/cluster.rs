@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use laminarmq_admin::{Cluster, DiskUsage, FeatureLevels};
+use laminarmq_admin::{Admin, Cluster, DiskUsage, FeatureLevels};
 use laminarmq_client::{ClientError, Node, Topic};
-use laminarmq_control::messages::{Description, NodeState};
+use laminarmq_control::health::{Finding, Kind, NodeReport, Severity};
+use laminarmq_control::messages::{Description, NodeState, Request};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
@@ -95,6 +96,9 @@ pub(super) struct InfoArgs {
     /// Also list the topics
     #[arg(long)]
     topics: bool,
+    /// Fail while a single node applies the file of `serve --apply`; for the health check of the image
+    #[arg(long, hide = true)]
+    applied: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -174,11 +178,17 @@ struct Info {
 async fn info(
     InfoArgs {
         topics: lists,
+        applied,
         cluster: args,
     }: &InfoArgs,
 ) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let cluster = client.cluster().await?;
+    if *applied && cluster.nodes.len() == 1 && is_applying(&client).await {
+        return Err(
+            Failure::failed("the node is still applying the file of --apply").hint("try again"),
+        );
+    }
     let (topics, silent, disks) = tokio::join!(
         client.topics(),
         client.silent(&cluster.nodes),
@@ -211,6 +221,19 @@ async fn info(
     out.flush()?;
     info.warn_of_unknown_sizes();
     Ok(())
+}
+
+/// False if no node tells. Skipped changes leave a finding of the same kind, which is only a reminder.
+async fn is_applying(admin: &Admin) -> bool {
+    let reports = admin.control_all::<NodeReport>(&Request::Health).await;
+    let is_in_progress = |finding: &Finding| {
+        matches!(
+            (&finding.kind, &finding.severity),
+            (Kind::UnappliedFile, Severity::Problem)
+        )
+    };
+    let mut reports = reports.unwrap_or_default().into_values().flatten();
+    reports.any(|report| report.findings.iter().any(is_in_progress))
 }
 
 impl Info {

@@ -60,20 +60,44 @@ impl Broker {
 
     /// Like [`Broker::start`], with the given sources of time and randomness.
     pub async fn start_with(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
-        Self::starting(config, env).await
+        Self::starting(config, env, false).await
+    }
+
+    /// Like [`Broker::start`]. With `has_file`, probes and health report a start in progress until [`Running::finish_file`].
+    #[doc(hidden)]
+    pub async fn start_for_file(
+        config: BrokerConfig,
+        has_file: bool,
+    ) -> Result<Running, StartError> {
+        Self::starting(config, Env::system(), has_file).await
     }
 
     /// An `async fn` is compiled in each crate that awaits it, with all futures that it awaits or spawns. Without this box,
     /// that would be most of the broker.
     #[inline(never)]
-    fn starting(config: BrokerConfig, env: Env) -> BoxFuture<'static, Result<Running, StartError>> {
-        Box::pin(Self::check_and_attempt(config, env))
+    fn starting(
+        config: BrokerConfig,
+        env: Env,
+        has_file: bool,
+    ) -> BoxFuture<'static, Result<Running, StartError>> {
+        Box::pin(Self::check_and_attempt(config, env, has_file))
     }
 
-    async fn check_and_attempt(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+    async fn check_and_attempt(
+        config: BrokerConfig,
+        env: Env,
+        has_file: bool,
+    ) -> Result<Running, StartError> {
         config.validate()?;
         secured::before_start(&config).await?;
-        let attempt = |founding| Box::pin(Self::attempt(config.clone(), env.clone(), founding));
+        let attempt = |founding| {
+            Box::pin(Self::attempt(
+                config.clone(),
+                env.clone(),
+                founding,
+                has_file,
+            ))
+        };
         match attempt(Founding::Allowed).await {
             Err(StartError::Bootstrap(BootstrapError::MissedCluster)) => {
                 tracing::info!("the other nodes have a cluster already; joining it");
@@ -89,12 +113,14 @@ impl Broker {
         mut config: BrokerConfig,
         env: Env,
         founding: Founding,
+        has_file: bool,
     ) -> Result<Running, StartError> {
         let starting = LocalName::starting();
         // Before the discovery replaces the configured nodes.
         let gate = Gate::new(&config);
         let mut discovery = Discovery::begin(&mut config, &env, founding).await?;
         let mut start = Start::new(config, env, gate, discovery.as_ref())?;
+        start.health.set_applying(has_file);
         let Ports { kafka, http, peers } = Ports::reserve(
             &start.config,
             &start.gate,
@@ -478,6 +504,9 @@ impl Start {
         http: Option<HttpServer>,
     ) -> Running {
         let image = node.image();
+        if self.health.is_applying() {
+            node.monitoring.start_file.begin();
+        }
         self.health.enter(Phase::Serving);
         tracing::info!(
             address = %kafka_addrs[0],

@@ -129,11 +129,11 @@ impl Running {
         retention::warn_of_earlier_expiry(&image, age);
     }
 
-    /// What health says about the file of `serve --apply`.
+    /// Reports the node as ready after the file of `serve --apply`. Unless `is_complete`, health has a reminder.
     #[doc(hidden)]
-    #[must_use]
-    pub fn start_file(&self) -> &StartFile {
-        &self.start_file
+    pub fn finish_file(&self, is_complete: bool) {
+        self.start_file.finish(is_complete);
+        self.health.set_applying(false);
     }
 
     /// Waits until the broker fails. It acknowledges nothing from then on.

@@ -12,13 +12,11 @@ pub(super) async fn apply(file: Option<&StartFile>, config: &BrokerConfig, broke
     let Some(file) = file.cloned() else {
         return;
     };
-    let status = broker.start_file();
     // A cluster may have no quorum yet, and the restart of a node with an old file would undo later changes.
     if config.cluster.is_some() || config.join.is_some() {
         warn!("a node of a cluster ignores --apply; run `laminarmq apply` once the cluster is up");
-        return status.finish(false);
+        return broker.finish_file(false);
     }
-    status.begin();
     // Only a secured listener takes the login of the operator.
     let listeners = config.listeners();
     let mut addresses = listeners.iter().zip(by_listener(broker));
@@ -27,5 +25,5 @@ pub(super) async fn apply(file: Option<&StartFile>, config: &BrokerConfig, broke
     });
     let address = secured.map_or_else(|| broker.kafka_addr(), |(_, addresses)| addresses[0]);
     let applied = spawn_blocking(move || file.apply(address)).await;
-    status.finish(applied.unwrap_or(false));
+    broker.finish_file(applied.unwrap_or(false));
 }

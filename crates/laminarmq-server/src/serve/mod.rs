@@ -139,7 +139,7 @@ async fn run_broker(
 ) -> Result<Ended, Failure> {
     let mut config = settings.broker.clone();
     config.log_levels = settings.log_filter.levels();
-    let mut starting = pin!(Broker::start(config));
+    let mut starting = pin!(Broker::start_for_file(config, file.is_some()));
     let broker = tokio::select! {
         started = &mut starting => {
             started.map_err(|error| errors::explain(&error, &settings.broker))?

@@ -1,6 +1,7 @@
 //! `laminarmq cluster export`: what a cluster has, as a file for `laminarmq apply`.
 
 mod access;
+mod defaults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,6 +18,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use toml::Value;
 
+use self::defaults::{InEffect, MESSAGE_BYTES};
 use super::file::flags::Flags;
 use super::file::topics::{SCHEMAS, is_managed, is_operational};
 use super::state::{State, question};
@@ -94,6 +96,8 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let state = State::read(&client).await?;
     warn_of_hidden_topics(&client, &state).await;
+    let in_effect = InEffect::read(&client, &state).await?;
+    in_effect.warn_of_earlier_expiry(&state);
     let mut schemas = BTreeMap::new();
     if args.schemas.is_some() {
         let mut registry = args.registry.connect(&args.brokers).await?;
@@ -118,7 +122,10 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         let keys = keys(topic, chosen, is_queue.then_some(&flags));
         let subjects = SCHEMAS.map(|(_, ending)| format!("{name}{ending}"));
         let has_schema = subjects.iter().any(|subject| schemas.contains_key(subject));
-        if state.source_of(name).is_some() && is_usual_for_letters(&keys) && !has_schema {
+        if let Some(source) = state.source_of(name)
+            && is_usual_for_letters(&keys, in_effect.letter_bytes(source).as_deref())
+            && !has_schema
+        {
             continue;
         }
         document.table(if is_queue { "queues" } else { "topics" }, name);
@@ -196,9 +203,12 @@ fn keys(
 }
 
 /// Whether the broker would create the queue for dead letters like this by itself.
-fn is_usual_for_letters(keys: &[(String, String)]) -> bool {
+fn is_usual_for_letters(keys: &[(String, String)], usual_bytes: Option<&str>) -> bool {
     let mut keys = keys.iter();
-    keys.all(|(key, value)| key == "max.message.bytes" || (key == "partitions" && value == "1"))
+    keys.all(|(key, value)| {
+        (key == MESSAGE_BYTES && usual_bytes == Some(value.as_str()))
+            || (key == "partitions" && value == "1")
+    })
 }
 
 /// The name comes from the broker, and must not lead out of the directory. Some file systems ignore the letter case.

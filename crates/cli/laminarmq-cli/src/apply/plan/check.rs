@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use laminarmq_admin::acls::{self, CLUSTER, CLUSTER_NAME, Operation, operation_word};
+use laminarmq_admin::acls::{self, CLUSTER, CLUSTER_NAME, Operation, TOPIC, operation_word};
 use laminarmq_admin::configs::{ConfigPlan, plan_configs};
-use laminarmq_admin::{Admin, ClientError, Missing, NewTopic, Resource, SettingChange};
+use laminarmq_admin::{Admin, ClientError, Missing, NewTopic, Resource, Right, SettingChange};
 use laminarmq_control::losses::ConfigTarget;
 use laminarmq_control::messages::Request;
 use laminarmq_control::queues::configs::{DELAY_MAX, LETTER_HEADER_BYTES_MAX, TAKES_LETTERS};
@@ -144,7 +144,10 @@ impl Checker<'_> {
             replicas: queue.replicas,
             configs: queue.topic_configs(name).into_iter().collect(),
         };
-        let validated = self.admin.create_topic(&topic, true).await?;
+        let validated = match self.admin.create_topic(&topic, true).await {
+            Ok(validated) => validated,
+            Err(error) => return Err(self.with_missing_right(name, error).await.into()),
+        };
         let partitions = validated.partitions.unwrap_or(0).unsigned_abs();
         let source = name.strip_prefix(DEAD_LETTER_PREFIX);
         queue
@@ -178,6 +181,19 @@ impl Checker<'_> {
             .hint("use another name, or delete that group"));
         }
         Ok(())
+    }
+
+    /// The creation of a queue is also denied to a caller who may not write its dead letters, with the same error code.
+    async fn with_missing_right(&self, queue: &str, error: ClientError) -> ClientError {
+        if !error.is_denied() {
+            return error;
+        }
+        let decision = acls::explain(self.admin, question(Operation::Create, TOPIC, queue)).await;
+        if !decision.is_ok_and(|decision| decision.is_allowed) {
+            return error;
+        }
+        let letters = format!("{DEAD_LETTER_PREFIX}{queue}");
+        error.needing(Right::OnTopic("write", &letters), self.admin.options())
     }
 
     async fn check_letters(&self, queue: &str) -> Result<(), Failure> {

@@ -5,11 +5,13 @@
 
 mod access;
 mod caller;
+mod capacity;
 mod check;
 mod names;
 mod protected;
 mod schemas;
 mod topics;
+mod unprotected;
 
 use std::collections::BTreeMap;
 
@@ -70,7 +72,7 @@ pub(super) enum Stage {
     /// Those of the caller on a cluster that is open to all until it has an ACL.
     OwnRights,
     NewDenials,
-    /// Before a topic requires them. They are also the likeliest to fail, because a registry cannot check a right in advance.
+    /// Before a topic requires them. They are also the likeliest to fail, because not every registry can check a right in advance.
     Schemas,
     /// Otherwise the creation of their queues would create them, without their declared configs.
     DeadLetters,
@@ -204,11 +206,13 @@ impl Plan {
         topics::compare(&mut plan, &state, declared);
         access::compare(&mut plan, &state, &declared.access, &protected, options);
         if let Some(registry) = &mut session.registry {
-            schemas::compare(&mut plan, registry, declared);
+            schemas::compare(&mut plan, registry, declared, options);
         }
         plan.steps.sort_by_key(|step| step.stage);
         check::all(&mut plan, &session.admin, &state, declared, options).await?;
         names::check(&mut plan, &state);
+        capacity::check(&mut plan, &session.admin, &state).await?;
+        unprotected::doubt_removals(&mut plan, &session.admin, &state).await?;
         if declared.access.is_empty() {
             plan.doubt_deletions(declared);
         }

@@ -3,14 +3,19 @@
 use std::collections::BTreeSet;
 
 use laminarmq_schema::Definition;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Action, Detail, Plan, Stage, Step, Verb};
+use super::{Action, Detail, Options, Plan, Stage, Step, Verb};
 use crate::apply::file::Declared;
-use crate::registry::{Registry, RegistryError};
+use crate::registry::{Registry, RegistryError, segment};
 use crate::schema::file::normal_form;
 
-pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Declared) {
+pub(super) fn compare(
+    plan: &mut Plan,
+    registry: &mut Registry,
+    declared: &Declared,
+    options: Options,
+) {
     let latest = match registry.on_any_node(Registry::latest_versions) {
         Ok(latest) => latest,
         Err(error) => {
@@ -24,7 +29,7 @@ pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Decla
     for subject in latest.keys().filter(|subject| !subjects.contains(subject)) {
         plan.leave("schemas", subject);
     }
-    for topic in declared.topics.values() {
+    for (name, topic) in &declared.topics {
         for (subject, wanted) in &topic.schemas {
             let present = latest.get(subject);
             if present.is_some_and(|present| is_same(present, wanted)) {
@@ -35,6 +40,12 @@ pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Decla
             match registry.on_any_node(|registry| judge(registry, subject, wanted)) {
                 Ok(Verdict::Known(version)) => plan.warnings.push(format!(
                     "the declared schema is version {version} of `{subject}`, which may not be the latest"
+                )),
+                Ok(Verdict::Compatible) if is_read_only(registry, subject) => plan.conflicts.push(format!(
+                    "{place}: the subject `{subject}` or its registry is read-only: set the mode READWRITE with `laminarmq schema config`"
+                )),
+                Ok(Verdict::Compatible) if !options.only_compares && is_write_denied(registry, name) => plan.conflicts.push(format!(
+                    "{place}: to register `{subject}`, the login of the registry needs the right write on topic `{name}`"
                 )),
                 Ok(Verdict::Compatible) => {
                     let detail = Detail::new("format", None, Some(wanted.format.to_string()));
@@ -49,6 +60,25 @@ pub(super) fn compare(plan: &mut Plan, registry: &mut Registry, declared: &Decla
             }
         }
     }
+}
+
+/// False if the registry does not tell.
+fn is_read_only(registry: &Registry, subject: &str) -> bool {
+    let path = format!("mode/{}?defaultToGlobal=true", segment(subject));
+    let response = registry.get::<Value>(&path).unwrap_or_default();
+    response["mode"]
+        .as_str()
+        .is_some_and(|mode| mode.starts_with("READONLY"))
+}
+
+/// It asks the API on the port of the registry, whose login may differ from that for the brokers. Other registries do not tell.
+fn is_write_denied(registry: &Registry, topic: &str) -> bool {
+    let path = format!(
+        "v1/acls/explanation?operation=write&resource_type=topic&name={}",
+        segment(topic)
+    );
+    let decision = registry.get::<Value>(&path).unwrap_or_default();
+    decision["enforced"] == true && decision["allowed"] == false
 }
 
 fn is_same(one: &Definition, other: &Definition) -> bool {
