@@ -18,6 +18,8 @@ use serde_json::Value;
 use ureq::http::{Request, Response, StatusCode, header};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// A route of the API that shares the port of the registry.
+pub(crate) const EXPLANATION_PATH: &str = "v1/acls/explanation";
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 /// The bounds of one wait after the status 429, and of all waits for one request.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
@@ -266,10 +268,16 @@ impl Registry {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Response<Vec<u8>>, RequestError> {
+        // A node passes each request that accepts the media type of the registry to the registry.
+        let accepted = if path.starts_with(EXPLANATION_PATH) {
+            "application/json"
+        } else {
+            MEDIA_TYPE
+        };
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/{path}", self.url))
-            .header("accept", MEDIA_TYPE);
+            .header("accept", accepted);
         if let Some(login) = &self.login {
             request = request.header("authorization", login.header());
         }

@@ -5,5 +5,7 @@ mod discovery;
 mod flags;
 mod subjects;
 
-pub(super) use client::{Registered, Registry, RegistryError, or_empty, segment, sleep};
+pub(super) use client::{
+    EXPLANATION_PATH, Registered, Registry, RegistryError, or_empty, segment, sleep,
+};
 pub(super) use flags::{RegistryArgs, SourceArgs, TargetRegistryArgs, of_brokers};

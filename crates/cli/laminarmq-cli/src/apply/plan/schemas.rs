@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Detail, Options, Plan, Stage, Step, Verb};
 use crate::apply::file::Declared;
-use crate::registry::{Registry, RegistryError, segment};
+use crate::registry::{EXPLANATION_PATH, Registry, RegistryError, segment};
 use crate::schema::file::normal_form;
 
 pub(super) fn compare(
@@ -74,7 +74,7 @@ fn is_read_only(registry: &Registry, subject: &str) -> bool {
 /// It asks the API on the port of the registry, whose login may differ from that for the brokers. Other registries do not tell.
 fn is_write_denied(registry: &Registry, topic: &str) -> bool {
     let path = format!(
-        "v1/acls/explanation?operation=write&resource_type=topic&name={}",
+        "{EXPLANATION_PATH}?operation=write&resource_type=topic&name={}",
         segment(topic)
     );
     let decision = registry.get::<Value>(&path).unwrap_or_default();
