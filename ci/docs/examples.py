@@ -26,7 +26,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/clients"
@@ -92,12 +91,9 @@ def build_python(clients: Path, _directory: Path) -> Programs:
 
 def build_java(_clients: Path, directory: Path) -> Programs:
     source = EXAMPLES / "java"
-    libraries = Path(output_of(ROOT / "ci/ecosystem/run", "--classpath").splitlines()[-1]).parent
-    version = ElementTree.parse(source / "pom.xml").findtext(".//{*}dependency[{*}artifactId='kafka-clients']/{*}version")
-    client = libraries / f"kafka-clients-{version}.jar"
-    if not client.exists():
-        raise Failed(f"ci/ecosystem/pom.xml does not have kafka-clients {version}")
-    class_path = os.pathsep.join(map(str, [directory, client, *libraries.glob("slf4j-api-*.jar")]))
+    libraries = directory / "class-path"
+    output_of("mvn", "-q", "-B", "-f", source / "pom.xml", "dependency:build-classpath", f"-Dmdep.outputFile={libraries}")
+    class_path = f"{directory}{os.pathsep}{libraries.read_text()}"
     # The programs are short, so the optimizing compiler only takes time.
     quick = "-XX:TieredStopAtLevel=1"
     output_of("javac", f"-J{quick}", "-Xlint:all", "-Werror", "-cp", class_path, "-d", directory, *source.glob("src/**/*.java"))

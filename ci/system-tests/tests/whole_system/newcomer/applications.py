@@ -73,10 +73,7 @@ class PythonConsumer(Client, ConsumerRebalanceListener):
             settings = {"group_id": self.group, "default_offset_commit_callback": self.note_commit}
             self.consumer = KafkaConsumer(**self.python_settings(), **settings)
             self.consumer.subscribe([self.topic], listener=self)
-        # kafka-python 2.3.3 logs in without this lock. If its heartbeat thread takes the response, both hang for five minutes.
-        with self.consumer._client._lock:
-            batches = self.consumer.poll(500)
-        for records in batches.values():
+        for records in self.consumer.poll(500).values():
             for record in records:
                 check_delivery(self.group, self.finished_below, record.partition, record.offset)
                 self.ledger.groups[self.group].consumed.add(record.value.decode())

@@ -16,7 +16,7 @@ from whole_system.reading import read_topic
 
 ORDER_PARTITIONS = 3
 LOG_FORMAT = "%(asctime)s %(threadName)s %(message)s"
-# Their producers, kafka-python and kcat, are not idempotent.
+# Their producers, kafka-python and kcat, have default settings, which are not idempotent in every version.
 MAY_REPEAT = ["orders", "payments", "clicks"]
 
 
