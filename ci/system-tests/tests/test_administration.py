@@ -75,5 +75,5 @@ def test_mistakes_get_problems(node):
     assert node.failure("PUT", "topics") == (405, "method_not_allowed")
     assert node.failure("GET", "topics/missing/records") == (404, "unknown_topic_or_partition")
     assert node.failure("POST", "topics/a%20b/records", b"") == (422, "invalid_request")
-    assert "`ofset`" in node.send("GET", "/v1/topics/t/records?ofset=1").data["detail"]
+    assert '"ofset"' in node.send("GET", "/v1/topics/t/records?ofset=1").data["detail"]
     assert node.failure("GET", "topics/t/records?key=%ff") == (400, "malformed_request")

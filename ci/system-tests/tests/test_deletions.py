@@ -233,6 +233,8 @@ OTHER_COMMANDS = {
     *["cluster drain", "cluster remove"],
     # They end a mirror, write new directories, and end a transaction whose records were never committed.
     *["mirror promote", "cluster recover", "transaction abort"],
+    # Its --yes confirms changes of rights. A loss of records needs --allow-data-loss.
+    "apply",
 }
 
 

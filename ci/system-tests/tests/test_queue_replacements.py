@@ -27,7 +27,7 @@ def fail(queue, count):
 
 
 def test_a_rejected_replacement_changes_nothing(node):
-    queue = Queue.create([node], "kept", configs={"max.message.bytes": 2000})
+    queue = Queue.create([node], "not-replaced", configs={"max.message.bytes": 2000})
     queue.send("old", id="one", delay=3600)
     before = show(queue, "id:one")
     for name, value in [("laminarmq-due", "2027-01-31"), ("laminarmq-due", "1800000000"), ("laminarmq-id", "other")]:

@@ -87,7 +87,11 @@ fn delayed_job_does_not_hold_back_later_ones() {
     let mails = Mails::create("");
     mails.ok("queue send mails --value later --delay 1h -H laminarmq-due:1");
     let record = mails.json("consume mails -o start -e");
-    let due = record["timestamp"].as_i64().expect("a number") + 3_600_000;
+    let due = record["headers"][0]["value"].as_str().expect("a header");
+    let due: i64 = due.parse().expect("a number");
+    // The timestamp is from the sender's clock, and the due time from its estimate of the broker's.
+    let delay = due - record["timestamp"].as_i64().expect("a number");
+    assert!(delay.abs_diff(3_600_000) < 600_000, "{delay}");
     assert_eq!(
         record["headers"],
         json!([{ "key": "laminarmq-due", "value": due.to_string() }])

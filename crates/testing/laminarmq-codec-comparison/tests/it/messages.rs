@@ -479,7 +479,11 @@ fn error_codes_are_the_same() {
             assert!(!code.retriable());
             continue;
         };
-        let name = code.name().expect("they know it");
+        let Some(name) = code.name() else {
+            // These belong to versions of requests that this codec does not support.
+            assert!((134..=136).contains(&code.0), "{theirs:?}");
+            continue;
+        };
         assert_eq!(
             name.replace('_', "").to_lowercase(),
             format!("{theirs:?}").to_lowercase()

@@ -11,14 +11,19 @@ pub(crate) const FIELDS: &[&str] = &[
     "AddPartitionsToTxnRequest.transactions",
     "AddPartitionsToTxnResponse.error_code",
     "AddPartitionsToTxnResponse.results_by_transaction",
+    "ApiVersionsRequest.cluster_id",
+    "ApiVersionsRequest.node_id",
+    "DeletableGroupResult.error_message",
     "FetchPartition.partition_max_bytes",
     "InitProducerIdRequest.enable_2_pc",
     "InitProducerIdRequest.keep_prepared_txn",
     "InitProducerIdResponse.ongoing_txn_producer_epoch",
     "InitProducerIdResponse.ongoing_txn_producer_id",
+    "TxnOffsetCommitRequestTopic.topic_id",
+    "TxnOffsetCommitResponseTopic.topic_id",
 ];
 
-/// Fields of this codec that the other implementation does not have: those of later versions, and our own tagged one.
+/// Fields of this codec that are not compared: those of the versions after the compared ones, and our own tagged one.
 pub(crate) const OWN_FIELDS: [&str; 12] = [
     "PartitionProduceResponse.duplicate_jobs",
     "OffsetCommitRequestTopic.topic_id",

@@ -43,8 +43,20 @@ impl Tree {
     fn plain(self) -> Self {
         match self {
             Self::Struct(name, fields) => {
-                let plain = |(field, value): (String, Self)| (field, value.plain());
-                Self::Struct(name, fields.into_iter().map(plain).collect())
+                let plain = |(field, value): (String, Self)| {
+                    let is_renamed = name == "TxnOffsetCommitRequest"
+                        && field == "generation_id_or_member_epoch";
+                    (
+                        if is_renamed {
+                            "generation_id".to_owned()
+                        } else {
+                            field
+                        },
+                        value.plain(),
+                    )
+                };
+                let fields = fields.into_iter().map(plain).collect();
+                Self::Struct(name, fields)
             }
             Self::List(values) => Self::List(values.into_iter().map(Self::plain).collect()),
             Self::Tuple(name, mut values) if WRAPPERS.contains(&name.as_str()) => {
