@@ -28,6 +28,12 @@ pub const LEVEL_MIN: i16 = FeatureLevel::PREVIOUS.0.cast_signed();
 /// The first feature level whose nodes know [`Request::Shrink`].
 pub const SHRINK_LEVEL: i16 = Feature::FollowedDefaults.level().0.cast_signed();
 
+/// The first finalized feature level of a cluster that can have schedules.
+pub const SCHEDULES_LEVEL: i16 = Feature::Schedules.level().0.cast_signed();
+
+/// The nodes that support this feature level know the requests for the jobs of several queues.
+pub const PRIORITIES_LEVEL: i16 = SCHEDULES_LEVEL;
+
 /// In the place of Kafka's API key and version.
 pub const MAGIC: &[u8; 4] = b"LMQC";
 

@@ -39,6 +39,12 @@ pub enum Feature {
     JobsAsBytes,
     /// Batches that replace a job or a dead letter, and the requests between nodes about them.
     JobReplacements,
+    /// Schedules in the metadata, and their positions in the logs of queues.
+    Schedules,
+    /// The topic configs for the rate of a queue, and for a pause that ends by itself.
+    QueuePacing,
+    /// How jobs have ended, and the details of their failures, in the logs of queues.
+    JobEndings,
 }
 
 impl Feature {
@@ -51,6 +57,9 @@ impl Feature {
             | Self::SlicedFrames
             | Self::LateOutcomes
             | Self::JobReplacements
+            | Self::Schedules
+            | Self::QueuePacing
+            | Self::JobEndings
             | Self::JobsAsBytes => FeatureLevel(26),
         }
     }

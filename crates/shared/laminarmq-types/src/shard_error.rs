@@ -164,9 +164,10 @@ impl From<ProposeError> for ShardError {
             ProposeError::TooManyIds { max } => Self::TooManyIds { max },
             ProposeError::NotLeader { .. } | ProposeError::HandingOver => ShardError::NotLeader,
             ProposeError::TooLarge { bytes, max } => ShardError::TooLarge { bytes, max },
-            ProposeError::Full { .. } | ProposeError::MembershipBusy | ProposeError::Unsettled => {
-                ShardError::NotAvailable
-            }
+            ProposeError::Full { .. }
+            | ProposeError::MembershipBusy
+            | ProposeError::Unsettled
+            | ProposeError::Outdated => ShardError::NotAvailable,
             ProposeError::SequenceGap { expected, given } => {
                 ShardError::SequenceGap { expected, given }
             }

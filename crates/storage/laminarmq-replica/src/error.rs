@@ -83,6 +83,9 @@ pub enum OpenError {
 /// Why a proposal was rejected. A rejected proposal never reaches the log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
+    /// A schedule is not at the position that the proposal expects, or its position does not fit.
+    #[error("the position of a schedule has changed")]
+    Outdated,
     /// The new ids of the batch do not fit beside those that the partition remembers.
     #[error("the partition can remember only {max} ids of jobs")]
     TooManyIds {

@@ -27,6 +27,7 @@ pub enum Kind {
     TooFewReplicas,
     Compaction,
     Queue,
+    Schedule,
     Mirror,
     TieredStorage,
     Backup,
@@ -40,6 +41,8 @@ pub enum Kind {
     DamagedPoints,
     UnfinishedRestore,
     SuspendedExpiry,
+    /// Only a reminder, because the original of the schedule may still run.
+    PausedSchedule,
     /// Only a reminder, because it may have been chosen.
     OlderReplicas,
     /// Only a reminder, because a rolling restart that changes a setting waits for a healthy cluster.
@@ -73,6 +76,7 @@ impl Kind {
             | Self::DamagedPoints
             | Self::UnfinishedRestore
             | Self::SuspendedExpiry
+            | Self::PausedSchedule
             | Self::OlderReplicas
             | Self::DifferentSettings
             | Self::UnappliedFile
@@ -80,6 +84,7 @@ impl Kind {
             Self::Backup
             | Self::TieredStorage
             | Self::Compaction
+            | Self::Schedule
             | Self::ConnectionLimit
             | Self::TooFewReplicas => Severity::Problem,
             _ => Severity::Critical,

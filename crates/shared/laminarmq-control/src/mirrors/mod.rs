@@ -62,6 +62,14 @@ pub enum MirrorRequest {
     /// The attachment is a list of [`CommittedTransaction`]s as JSON. Returns a result for each, which is unavailable unless the node
     /// coordinates it.
     StoreCommits,
+    /// Makes a schedule of a mirrored queue that of its source; `None` deletes it. Returns nothing.
+    CopySchedule {
+        topic_id: [u8; 16],
+        /// As in [`Self::WriteShares`].
+        source: MirrorSource,
+        name: String,
+        schedule: Option<Box<crate::queues::schedules::Schedule>>,
+    },
 }
 
 /// The last transaction of an id in the source. The target has all of its records.

@@ -48,8 +48,11 @@ pub struct LedgerState {
     pub deliveries: u64,
     /// Whether a worker holds a job, or waits for one.
     pub has_workers: bool,
-    /// All but the timetables. Empty without details.
+    /// All but the timetables and the endings. Empty without details.
     pub jobs: Encoded,
+    /// How its recent jobs have ended. Empty without details, and before feature level 26.
+    #[serde(default)]
+    pub endings: Encoded,
     /// By the index of the entry that lists their jobs.
     pub timetables: Vec<(u64, TimetableSummary)>,
 }
@@ -75,6 +78,9 @@ pub enum ShareChange {
         expected: Option<u64>,
         /// `None` removes the ledger.
         jobs: Option<Encoded>,
+        /// A target below feature level 26 ignores them.
+        #[serde(default)]
+        endings: Encoded,
         /// By the index of an entry of the target.
         timetables: Vec<(u64, TimetableSummary)>,
     },

@@ -14,6 +14,9 @@ pub const BYTES_MAX: &str = "retention.bytes";
 pub const HELD_MAX: &str = "queue.held.max";
 pub const ID_WINDOW: &str = "queue.id.window.ms";
 pub const PAUSED: &str = "queue.paused";
+pub const PAUSED_UNTIL: &str = "queue.paused.until.ms";
+pub const RATE: &str = "queue.rate";
+pub const BURST: &str = "queue.burst";
 
 pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 pub const BACKOFF: &str = "share.retry.backoff.ms";
@@ -29,13 +32,16 @@ fn config(name: &'static str, value: Option<impl ToString>) -> OptionConfig {
 }
 
 impl QueueOptions {
-    pub fn topic_configs(&self) -> [OptionConfig; 5] {
+    /// It lacks the end of a pause, which depends on the clock of the node.
+    pub fn topic_configs(&self) -> [OptionConfig; 7] {
         [
             config(DELAY_MAX, self.delay_max_ms),
             config(BYTES_MAX, self.bytes_max),
             config(HELD_MAX, self.held_max),
             config(ID_WINDOW, self.id_window_ms),
             config(PAUSED, self.is_paused),
+            config(RATE, self.rate),
+            config(BURST, self.burst),
         ]
     }
 

@@ -1,6 +1,7 @@
 //! The state of a queue.
 
 use laminarmq_types::queues::Order;
+use laminarmq_types::queues::rate::Rate;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -32,6 +33,9 @@ pub struct QueueDescription {
     /// The first 100 queues whose dead letters it takes, of those that the caller may describe. A list leaves them out.
     #[serde(default)]
     pub sources: Vec<String>,
+    /// The number of its schedules.
+    #[serde(default)]
+    pub schedules: usize,
 }
 
 /// The configs in effect.
@@ -56,6 +60,15 @@ pub struct QueuePolicy {
     /// The partitioner that senders must use.
     pub partitioner: Option<String>,
     pub is_paused: bool,
+    /// When the present pause ends by itself, in milliseconds since the Unix epoch.
+    #[serde(default)]
+    pub paused_until_ms: Option<i64>,
+    /// `None`: no limit is set.
+    #[serde(default)]
+    pub rate: Option<Rate>,
+    /// Set together with the rate.
+    #[serde(default)]
+    pub burst: Option<u32>,
 }
 
 /// Numbers of unfinished jobs.

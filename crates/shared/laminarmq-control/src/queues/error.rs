@@ -39,6 +39,10 @@ pub enum QueueError {
     /// With the job that has taken its place.
     #[error("the job was replaced by job {0}")]
     Replaced(JobId),
+    #[error(
+        "the queue has no such schedule; `laminarmq queue schedule list` shows those that it has"
+    )]
+    UnknownSchedule,
     #[error(transparent)]
     Job(#[from] JobRefusal),
 }

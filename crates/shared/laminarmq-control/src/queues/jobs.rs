@@ -1,6 +1,6 @@
 //! Jobs and their outcomes. In JSON, the bytes of a record are base64.
 
-use super::JobId;
+use super::{Explanation, JobId};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -36,6 +36,9 @@ pub struct JobReport {
     /// Set if a finished job is shown whose replacement the partition remembers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<JobId>,
+    /// Empty unless the job is shown.
+    #[serde(default)]
+    pub explanation: Explanation,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -68,6 +71,13 @@ pub struct Received {
     pub lease_ms: u64,
 }
 
+/// Jobs of one of several queues.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ReceivedFrom {
+    pub queue: String,
+    pub received: Received,
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LeasedJob {
     /// Stands for this delivery, on any node.
@@ -89,6 +99,9 @@ pub struct Verdict {
     pub outcome: Outcome,
     /// Why the job is released or rejected.
     pub reason: Option<String>,
+    /// A longer account of that failure, such as a stack trace. If the job becomes a dead letter, that has it, [abridged](super::abridge).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
 }
 
 impl From<(String, Outcome)> for Verdict {
@@ -97,6 +110,7 @@ impl From<(String, Outcome)> for Verdict {
             receipt,
             outcome,
             reason: None,
+            detail: None,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What a client can ask of a queue.
 
-use super::{Counts, JobId, JobSelector, Verdict};
+use super::schedules::{ScheduleAction, ScheduleCursor};
+use super::{Counts, JobId, JobSelector, Priorities, Rate, Verdict};
 use laminarmq_types::queues::{JobAction, Order, RemovedIds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,6 +15,20 @@ pub enum QueueRequest {
     },
     /// With the name of the queue.
     On(String, QueueAction),
+    /// As [`QueueAction::Receive`], from the first of the queues that has jobs. Returns an `Option` of [`ReceivedFrom`](super::ReceivedFrom).
+    Receive {
+        queues: Priorities,
+        jobs_max: usize,
+        lease_ms: Option<u64>,
+    },
+    /// As [`QueueAction::Wait`], for a job in any of the queues.
+    Wait { queues: Priorities, wait_ms: u64 },
+    /// Returns a [`SchedulePage`](super::schedules::SchedulePage) of one queue, or of all that the caller may describe.
+    Schedules {
+        queue: Option<String>,
+        /// The field `next` of the previous page.
+        after: Option<ScheduleCursor>,
+    },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -60,6 +75,10 @@ pub enum QueueAction {
     Time,
     /// As [`Self::PurgeWith`], and leaves the jobs that have arrived since a description. It is safe to repeat.
     PurgeBefore(PurgeBounds, RemovedIds),
+    /// With the name of the schedule.
+    Schedule(String, ScheduleAction),
+    /// Replaces a job that waits with one that is due at this time, in milliseconds since the Unix epoch. Returns its [`JobId`].
+    Move(JobSelector, i64),
 }
 
 /// Where the jobs of a queue ended when it was described.
@@ -106,6 +125,11 @@ pub struct QueueOptions {
     pub held_max: Option<u64>,
     pub id_window_ms: Option<u64>,
     pub is_paused: Option<bool>,
+    /// With `is_paused`: the pause ends by itself after this time. Nodes of 0.4.0 ignore this and the following options.
+    pub pause_ms: Option<u64>,
+    pub rate: Option<Rate>,
+    /// The number of deliveries that a queue with a rate saves up.
+    pub burst: Option<u32>,
 }
 
 impl QueueOptions {
@@ -114,6 +138,11 @@ impl QueueOptions {
             is_paused: Some(true),
             ..Self::default()
         }
+    }
+
+    /// Whether one of them is set that needs feature level 26.
+    pub fn has_pacing(&self) -> bool {
+        self.pause_ms.is_some() || self.rate.is_some() || self.burst.is_some()
     }
 
     pub fn resume() -> Self {

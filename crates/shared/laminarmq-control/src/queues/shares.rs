@@ -1,10 +1,12 @@
 //! What one node asks of the leader of partitions about a share group. The asking node has authorized its client, so only the
 //! principal `Broker` may send these requests. The value of a [response](super::share_response) is a `Result<ShareAnswer, LeaderError>`.
 
+use crate::queues::schedules::{Schedule, ScheduleProgress};
 use crate::queues::{
     Job, JobAction, JobRefusal, JobReport, Outcome, PartitionProgress, QueueError,
 };
 pub use laminarmq_types::queues::Position;
+use laminarmq_types::queues::schedules::{EarlyTimes, SchedulePosition};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -54,7 +56,16 @@ pub enum PartitionAction {
     Search {
         id: String,
         from: i64,
+        /// Whether it skips the jobs whose ids the window has.
+        #[serde(default)]
+        skips_window: bool,
     },
+    /// As [`Self::Report`], with a detail for each outcome too. Feature level 26.
+    ReportDetails(Vec<LeaseOutcome>, Vec<Option<String>>, Vec<Option<String>>),
+    /// With the names of schedules. Returns [`ShareAnswer::Schedules`].
+    ReadSchedules(Vec<String>),
+    /// With the name of the schedule. Returns [`ShareAnswer::Found`]. It is not safe to repeat.
+    RunSchedule(String, Box<Schedule>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,12 +97,38 @@ pub enum ShareAnswer {
     Acknowledged(Vec<Result<(), RefusedOutcome>>),
     /// `None`: the partition does not know the group.
     Progress(Option<PartitionProgress>),
-    Job(Result<JobReport, JobRefusal>),
+    Job(Result<Box<JobReport>, JobRefusal>),
     /// The offset of a job.
     Found(Option<i64>),
     /// The number of ids that the purge has kept or freed, unless that is 0.
     Purged(u64),
     Searched(Searched),
+    /// In the order of the request.
+    Schedules(Vec<ScheduleState>),
+}
+
+/// The position of a schedule, and what its leader knows besides.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ScheduleState {
+    /// `None`: it has no position yet.
+    pub since_ms: Option<i64>,
+    pub progress: ScheduleProgress,
+    /// The first and the last of its early times.
+    pub early_ms: Option<(i64, i64)>,
+    pub problem: Option<String>,
+}
+
+impl ScheduleState {
+    /// Without its last job.
+    pub fn position(&self) -> Option<SchedulePosition> {
+        Some(SchedulePosition {
+            since_ms: self.since_ms?,
+            done_ms: self.progress.done_ms,
+            skipped: self.progress.skipped,
+            last_job: None,
+            early: (self.early_ms).map(|(first_ms, last_ms)| EarlyTimes { first_ms, last_ms }),
+        })
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

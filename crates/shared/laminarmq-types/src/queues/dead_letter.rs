@@ -14,7 +14,10 @@ pub const HEADER_PREFIX: &str = "__dlq.errors.";
 /// The header with the reason that a worker has given for the last failure.
 pub const REASON_HEADER: &str = "__dlq.errors.reason";
 
-/// Upper bound of the size of those headers, in bytes.
+/// The header with the [detail](super::detail) of that failure.
+pub const DETAIL_HEADER: &str = "__dlq.errors.detail";
+
+/// Upper bound of the size of those headers without the text of the detail, in bytes.
 pub const HEADER_BYTES_MAX: u32 = 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +56,7 @@ pub fn letter(
     source: &Source<'_>,
     run: &Run,
     job: &Record,
+    detail: Option<&str>,
     now_ms: i64,
 ) -> Result<(), PushError> {
     let cause = match run.failure {
@@ -87,6 +91,7 @@ pub fn letter(
             .iter()
             .map(|reason| (REASON_HEADER, Some(reason.as_bytes()))),
     );
+    headers.extend(detail.map(|detail| (DETAIL_HEADER, Some(detail.as_bytes()))));
     batch.push(&NewRecord {
         timestamp: now_ms,
         key: copied.and_then(|job| job.key.as_deref()),

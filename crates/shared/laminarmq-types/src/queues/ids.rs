@@ -1,11 +1,11 @@
 //! The header with which a sender gives a job an id, so that the queue stores it once.
 
-use super::dead_letter;
+use super::{dead_letter, schedules};
 use crate::time::millis;
 use bytes::Bytes;
 use laminarmq_kafka::batch::{self, BatchError, BatchLimits, Record};
 use laminarmq_replica::Offset;
-use laminarmq_replica::queues::{BatchIds, Claim, IdHash};
+use laminarmq_replica::queues::{ArrivedIds, BatchIds, Claim, IdHash, ScheduledJob};
 use std::time::Duration;
 
 pub const ID_HEADER: &str = "laminarmq-id";
@@ -45,19 +45,30 @@ pub fn claimed_by(record: &Record) -> Result<Option<IdHash>, InvalidId> {
     Ok(id_of(record)?.filter(|_| dead_letter::origin(record, "offset").is_none()))
 }
 
-/// The ids that the records of stored batches take, with their offsets. An invalid id counts as none, as in a copied job.
-pub fn in_batches(data: &Bytes, limits: &BatchLimits) -> Result<Vec<(Offset, IdHash)>, BatchError> {
+/// The ids that the records of a mirror take at the time `now_ms`, and their schedules unless those are ignored. An invalid id counts
+/// as none, as in a copied job.
+pub fn in_batches(
+    data: &Bytes,
+    limits: &BatchLimits,
+    now_ms: i64,
+    has_schedules: bool,
+) -> Result<ArrivedIds, BatchError> {
     let mut ids = Vec::new();
+    let mut scheduled = Vec::new();
     for batch in batch::batches(data.clone()) {
         let batch = batch?;
         for record in batch::records(batch.bytes(), limits)?.bounded() {
             let record = record?;
+            let offset = Offset(record.offset.unsigned_abs());
             if let Ok(Some(id)) = claimed_by(&record) {
-                ids.push((Offset(record.offset.unsigned_abs()), id));
+                ids.push((offset, id));
+            }
+            if has_schedules && let Some((name, due_ms)) = schedules::origin_of(&record) {
+                scheduled.push((schedules::key_of(name), ScheduledJob { offset, due_ms }));
             }
         }
     }
-    Ok(ids)
+    Ok(ArrivedIds::new(now_ms, ids).with_scheduled(scheduled))
 }
 
 /// The id of a job, as its sender has written it. If the header is repeated, the last one counts.
@@ -91,6 +102,7 @@ pub fn claim(
             now_ms,
             horizon_ms: horizon_ms(now_ms, window),
             ids,
+            moves: Vec::new(),
         }))
     })
 }

@@ -1,7 +1,7 @@
 //! The states of jobs, and what workers and operators can do with them.
 
-use laminarmq_replica::Offset;
 use laminarmq_replica::queues::Failure;
+use laminarmq_replica::{LogIndex, Offset};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
@@ -120,6 +120,8 @@ pub struct Run {
     pub due_ms: Option<i64>,
     /// Why their last delivery has failed.
     pub reason: Option<Arc<str>>,
+    /// The entry that has the detail of that failure.
+    pub detail: Option<LogIndex>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,14 +148,15 @@ impl Run {
             failure: None,
             due_ms: None,
             reason: None,
+            detail: None,
         }
     }
 
     pub fn is_continued_by(&self, next: &Self) -> bool {
         (self.offsets.end, self.deliveries, self.state)
             == (next.offsets.start, next.deliveries, next.state)
-            && (self.failure, self.due_ms, &self.reason)
-                == (next.failure, next.due_ms, &next.reason)
+            && (self.failure, self.due_ms, &self.reason, self.detail)
+                == (next.failure, next.due_ms, &next.reason, next.detail)
     }
 
     pub fn each_offset(&self) -> impl Iterator<Item = Offset> + use<> {

@@ -7,6 +7,9 @@ pub use laminarmq_replica::queues::{GROUP_NAME_BYTES_MAX, GROUPS_MAX, REASON_BYT
 /// Maximum number of jobs of a partition that the workers of one group hold.
 pub const HELD_MAX: usize = 8192;
 
+/// Maximum number of deliveries that a queue with a rate saves up.
+pub const BURST_MAX: u32 = 1_000_000;
+
 /// Maximum duration of a lock or a lease, and of each extension.
 pub const LEASE_MAX: Duration = Duration::from_hours(12);
 

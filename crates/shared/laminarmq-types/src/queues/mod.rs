@@ -2,13 +2,17 @@
 
 pub mod dead_letter;
 pub mod delay;
+pub mod detail;
 pub mod ids;
 mod jobs;
 pub mod limits;
 pub mod partitioning;
 mod policy;
+pub mod priorities;
+pub mod rate;
 pub mod redrive;
 pub mod replacement;
+pub mod schedules;
 
 pub use jobs::{JobAction, JobRefusal, JobState, Outcome, Position, RemovedIds, Run};
 pub use policy::{Backoff, Kind, OnFailure, Order, Policy};

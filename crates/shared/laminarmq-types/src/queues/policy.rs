@@ -1,5 +1,6 @@
 //! How a partition treats the jobs of one share group. It follows from the configs of the group and of the topic.
 
+use super::rate::Pace;
 use laminarmq_replica::Isolation;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -55,6 +56,12 @@ pub struct Policy {
     /// Maximum number of jobs of the partition that workers hold.
     pub held_max: usize,
     pub is_paused: bool,
+    /// It is also paused before this time, in milliseconds since the Unix epoch.
+    pub paused_until_ms: i64,
+    /// `None`: its deliveries have no rate.
+    pub pace: Option<Pace>,
+    /// Whether it stores how jobs have ended, and the details of failures. Only in a queue, from feature level 26.
+    pub keeps_endings: bool,
     /// Whether a new leader extends leases, and an outcome counts after the end of its lease. Only in a queue, from feature level 26.
     pub takes_late_outcomes: bool,
     /// For how long a queue remembers the id of a job.
@@ -79,6 +86,9 @@ impl Policy {
         lock_duration: Duration::from_secs(30),
         held_max: 2000,
         is_paused: false,
+        paused_until_ms: 0,
+        pace: None,
+        keeps_endings: false,
         takes_late_outcomes: false,
         id_window: super::ids::WINDOW_DEFAULT,
         bytes_max: None,
@@ -90,6 +100,7 @@ impl Policy {
         isolation: Isolation::ReadCommitted,
         has_delays: true,
         takes_late_outcomes: true,
+        keeps_endings: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
             first: Duration::from_secs(1),
@@ -98,6 +109,16 @@ impl Policy {
         held_max: super::limits::HELD_MAX,
         ..Self::PLAIN
     };
+
+    /// `now_ms` is in milliseconds since the Unix epoch.
+    pub fn is_paused_at(&self, now_ms: i64) -> bool {
+        self.is_paused || self.end_of_pause(now_ms).is_some()
+    }
+
+    /// The time at which the present pause ends by itself.
+    pub fn end_of_pause(&self, now_ms: i64) -> Option<i64> {
+        Some(self.paused_until_ms).filter(|end_ms| !self.is_paused && now_ms.max(0) < *end_ms)
+    }
 
     /// Only a queue has notes, parked jobs and ids.
     pub fn is_queue(&self) -> bool {

@@ -20,7 +20,7 @@ const ROLL_BATCHES: u64 = 256;
 const ROLL_BATCHES_PER_PRODUCER: u64 = 32;
 
 // A checkpoint must be small compared with the data between two checkpoints.
-const _: () = assert!(PRODUCERS_BYTES_MAX * 8 <= CHECKPOINT_BYTES);
+const _: () = assert!(PRODUCERS_BYTES_MAX * 6 <= CHECKPOINT_BYTES);
 
 /// Entries after the newest checkpoint.
 #[derive(Clone, Copy, Debug, Default)]

@@ -135,10 +135,10 @@ impl<E: LogEnv> Replica<E> {
             self.propose_claim(forgetting, 0)?;
         }
         for batch in step.batches {
-            let claim = step.ids.claim(&batch.offsets());
+            let claim = step.ids.claim(&batch.offsets(), self.positions());
             // By the claim, a backup knows that compaction has not made the gaps of the batch.
             let has_gaps = batch.header.record_count <= batch.header.last_offset_delta;
-            if has_gaps || !claim.ids.is_empty() {
+            if has_gaps || !claim.ids.is_empty() || !claim.moves.is_empty() {
                 self.propose_claim(claim, batch.header.crc)?;
             }
             let token = (batch.offsets().end == until).then_some(token);

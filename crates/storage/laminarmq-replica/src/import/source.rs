@@ -13,7 +13,7 @@ use super::aborts::{Aborts, Search};
 use super::batch::ImportedBatch;
 use crate::derived_state::{DerivedState, Entry};
 use crate::producers::Checkpoint;
-use crate::queues::{JobIds, Ledger, Outcomes};
+use crate::queues::{JobIds, Ledger, Outcomes, Positions};
 use crate::transactions::{AbortedTransaction, MarkerNote, Transaction, Transactions};
 use crate::{EntryKind, FLAG_ABORT, LogIndex, Offset, Payload};
 
@@ -27,8 +27,8 @@ pub struct InvalidSource(pub LogIndex);
 pub enum Pass {
     /// Read it again, from the bookmark on.
     Again,
-    /// All batches are copied. These are the ledgers of its share groups, and the ids of its jobs.
-    Last(BTreeMap<Arc<str>, Ledger>, JobIds),
+    /// All batches are copied. These are the ledgers of its share groups, the ids of its jobs, and the positions of its schedules.
+    Last(BTreeMap<Arc<str>, Ledger>, JobIds, Positions),
 }
 
 /// Takes the entries of a log from its bookmark on, and returns the batches to import.
@@ -104,7 +104,8 @@ impl SourceLog {
         let transactions = std::mem::take(&mut self.transactions);
         let outcomes = std::mem::take(&mut self.outcomes);
         let Some(mut search) = self.search.take() else {
-            return Ok(Pass::Last(outcomes.table.ledgers, outcomes.table.ids));
+            let table = outcomes.table;
+            return Ok(Pass::Last(table.ledgers, table.ids, table.positions));
         };
         for open in transactions
             .open()

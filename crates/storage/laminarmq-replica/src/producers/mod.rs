@@ -40,7 +40,7 @@ pub(crate) const BATCHES_KEPT: usize = 5;
 pub const PRODUCERS_MAX: usize = 10_000;
 
 /// Maximum size in bytes of a checkpoint; logs must accept records of this size.
-pub const PRODUCERS_BYTES_MAX: u64 = 8 << 20;
+pub const PRODUCERS_BYTES_MAX: u64 = 10 << 20;
 
 const _: () = assert!(
     (checkpoint::HEADER_BYTES

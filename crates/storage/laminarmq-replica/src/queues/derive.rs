@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::job_ids::{Claim, FormerIds, IdHash, JobIds};
 use super::ledger::{Amendment, Change, Ledger, Update};
 use super::overhead::Overhead;
+use super::{IdRejection, Move, Positions, positions};
 use crate::config::RECORD_OVERHEAD_BYTES;
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
 use crate::import::MirrorMark;
@@ -19,6 +20,7 @@ pub(crate) struct Table {
     pub(crate) overhead: Overhead,
     pub(crate) ids: JobIds,
     pub(crate) mirror: Option<Box<MirrorMark>>,
+    pub(crate) positions: Positions,
 }
 
 #[derive(Debug, Default)]
@@ -31,8 +33,11 @@ pub(crate) struct Outcomes {
     open_claim: Option<OpenClaim>,
     /// The ids of the claims that are proposed, and not in the log yet.
     pub(crate) proposed_ids: BTreeSet<IdHash>,
-    /// See [`Replica::ids_rejected_ms`](crate::Replica::ids_rejected_ms).
-    pub(crate) ids_rejected_ms: Option<i64>,
+    /// The schedules whose moves are proposed, and not in the log yet.
+    pub(crate) proposed_moves: BTreeSet<IdHash>,
+    pub(crate) id_rejection: Option<IdRejection>,
+    /// The offset after the last job whose id an entry has forgotten or changed. It is not undone.
+    pub(crate) forgotten_end: Offset,
 }
 
 #[derive(Debug)]
@@ -49,6 +54,7 @@ enum Before {
     Table(Table),
     Mirror(Option<Box<MirrorMark>>),
     Ids(FormerIds, Option<OpenClaim>),
+    Positions(Vec<Move>),
 }
 
 impl Table {
@@ -57,17 +63,31 @@ impl Table {
             || !self.overhead.0.is_empty()
             || self.ids.count() > 0
             || self.mirror.is_some()
+            || !self.positions.is_empty()
     }
 }
 
 impl Outcomes {
-    /// Whether the entries so far have left a ledger, an id, or a claim of ids for the next batch.
+    /// Whether the entries so far have left a ledger, an id, a position, or a claim of such for the next batch.
     pub(crate) fn has_jobs(&self) -> bool {
-        let claims_ids = (self.open_claim.as_ref()).is_some_and(|open| !open.claim.ids.is_empty());
-        !self.table.ledgers.is_empty() || self.table.ids.count() > 0 || claims_ids
+        let has_claim = (self.open_claim.as_ref())
+            .is_some_and(|open| !open.claim.ids.is_empty() || !open.claim.moves.is_empty());
+        let table = &self.table;
+        !table.ledgers.is_empty()
+            || table.ids.count() > 0
+            || !table.positions.is_empty()
+            || has_claim
     }
 
-    /// `None`: the update has no effect, because one before it is missing.
+    fn note_forgotten(&mut self, former: FormerIds) -> Before {
+        let ends = former
+            .iter()
+            .filter_map(|(_, stored)| Some((*stored)?.offset.next()));
+        self.forgotten_end = ends.fold(self.forgotten_end, Offset::max);
+        Before::Ids(former, None)
+    }
+
+    /// `None`: the update has no effect, for example because one before it is missing.
     fn apply_update(
         &mut self,
         index: LogIndex,
@@ -87,7 +107,15 @@ impl Outcomes {
             Change::Mirror(mark) => {
                 return Some(Before::Mirror(self.table.mirror.replace(Box::new(mark))));
             }
-            Change::Ids(list) => return Some(Before::Ids(self.table.ids.apply(&list), None)),
+            Change::Ids(list) => {
+                let former = self.table.ids.apply(&list);
+                return Some(self.note_forgotten(former));
+            }
+            Change::Positions(moves) => {
+                let former = positions::apply(&mut self.table.positions, &moves, Offset(0));
+                return Some(Before::Positions(former));
+            }
+            Change::Detail(_) => return None,
             Change::Removals(removed) => {
                 return Some(Before::Ids(self.table.ids.apply_removals(&removed), None));
             }
@@ -99,7 +127,7 @@ impl Outcomes {
                     batch_index: LogIndex(index.get() + 1),
                     batch_crc,
                 });
-                return Some(Before::Ids(forgotten, None));
+                return Some(self.note_forgotten(forgotten));
             }
         };
         Some(Before::Ledger(group, before))
@@ -119,6 +147,10 @@ impl Outcomes {
             Before::Ledger(group, None) => drop(self.table.ledgers.remove(&group)),
             Before::Table(table) => self.table = table,
             Before::Mirror(mark) => self.table.mirror = mark,
+            Before::Positions(mut former) => {
+                former.reverse();
+                positions::apply(&mut self.table.positions, &former, Offset(0));
+            }
             Before::Ids(former, open_claim) => {
                 for (id, stored) in former.into_iter().rev() {
                     self.table.ids.replace(id, stored);
@@ -128,18 +160,20 @@ impl Outcomes {
         }
     }
 
-    /// Stores the ids of the open claim if this entry is its batch, and otherwise drops the claim.
+    /// Stores the ids and the moves of the open claim if this entry is its batch, and otherwise drops the claim.
     fn close_claim(&mut self, entry: &Entry<'_>) {
         let Some(open) = self.open_claim.take() else {
             return;
         };
-        let former = match entry.header {
-            Some(header) if (entry.index, header.crc) == (open.batch_index, open.batch_crc) => self
-                .table
-                .ids
-                .add(&open.claim, Offset(header.base_offset.unsigned_abs())),
-            _ => Vec::new(),
-        };
+        let base = (entry.header)
+            .filter(|header| (entry.index, header.crc) == (open.batch_index, open.batch_crc))
+            .map(|header| Offset(header.base_offset.unsigned_abs()));
+        if let Some(base) = base.filter(|_| !open.claim.moves.is_empty()) {
+            let former = positions::apply(&mut self.table.positions, &open.claim.moves, base);
+            self.undo
+                .push_back((entry.index, Before::Positions(former)));
+        }
+        let former = base.map_or_default(|base| self.table.ids.add(&open.claim, base));
         self.undo
             .push_back((entry.index, Before::Ids(former, Some(open))));
     }
@@ -207,6 +241,7 @@ impl DerivedState for Outcomes {
 
     fn end_ready(&mut self) {
         self.proposed_ids.clear();
+        self.proposed_moves.clear();
     }
 
     fn write_checkpoint(&self, out: &mut Vec<u8>) {

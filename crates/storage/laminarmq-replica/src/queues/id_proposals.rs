@@ -3,6 +3,7 @@
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use laminarmq::LogEnv;
@@ -15,15 +16,31 @@ use crate::{LogIndex, Offset, ProposeError, Proposed, Token};
 /// The records of a batch that are not stored, each with its index and its id.
 pub type DuplicateIds = Box<[(u32, IdHash)]>;
 
+/// See [`Replica::id_rejection`].
+#[derive(Clone, Copy, Debug)]
+pub struct IdRejection {
+    /// Milliseconds since the Unix epoch.
+    pub at_ms: i64,
+    /// The number of ids for which there was space then.
+    pub free: usize,
+}
+
 impl<E: LogEnv> Replica<E> {
     /// The ids of recent jobs, as of the last entry of the log.
     pub fn job_ids(&self) -> &JobIds {
         &self.derived.outcomes.table.ids
     }
 
-    /// When this replica last rejected a batch for its new ids, in milliseconds since the Unix epoch.
-    pub fn ids_rejected_ms(&self) -> Option<i64> {
-        self.derived.outcomes.ids_rejected_ms
+    /// The last batch that this replica has rejected for its new ids.
+    pub fn id_rejection(&self) -> Option<IdRejection> {
+        self.derived.outcomes.id_rejection
+    }
+
+    /// The offset after the last job whose id was not claimed, or has been forgotten since this replica was opened.
+    pub fn unlisted_ids_end(&self) -> Offset {
+        let unclaimed = self.job_ids().find(IdHash::of_unclaimed(), i64::MIN);
+        let end = unclaimed.map_or_default(|stored| stored.offset.next());
+        end.max(self.derived.outcomes.forgotten_end)
     }
 
     /// As [`Replica::propose_batch`]. The offsets of duplicates stay unused, so sequence numbers continue, and the commit of the
@@ -55,10 +72,16 @@ impl<E: LogEnv> Replica<E> {
             }
             BatchIds::Returning(wanted) => {
                 let mut claim = wanted.clone();
-                claim
-                    .ids
-                    .retain(|(_, id)| self.job_ids().is_taken(*id, wanted.horizon_ms));
+                let unclaimed = IdHash::of_unclaimed();
+                let has_room = self.job_ids().count() < IDS_MAX;
+                claim.ids.retain(|(_, id)| {
+                    self.job_ids().is_taken(*id, wanted.horizon_ms) || *id == unclaimed && has_room
+                });
                 (claim, Vec::new())
+            }
+            BatchIds::Scheduled(changes) => {
+                self.propose_scheduled(batch, changes, token)?;
+                return Ok((Proposed::Queued, DuplicateIds::default()));
             }
         };
         let batch = if duplicates.is_empty() {
@@ -104,16 +127,20 @@ impl<E: LogEnv> Replica<E> {
 
     /// Proposes to note a removal in the ids that `is_removed` selects, also in expired ones, which a longer window revives.
     /// A job that was removed before keeps that cause. Returns the number of those ids that were stored from `horizon_ms` on.
+    /// With `only`, it looks at no other id.
     pub fn propose_removal(
         &mut self,
         removal: Removal,
         horizon_ms: i64,
+        only: Option<IdHash>,
         is_removed: impl Fn(&StoredId) -> bool,
     ) -> Result<u64, ProposeError> {
         let mut count = 0;
         let mut changed = Vec::new();
-        let all = self.job_ids().all.iter();
-        for (id, stored) in all.filter(|(_, stored)| is_removed(stored)) {
+        let bound = only.map_or(Bound::Unbounded, Bound::Included);
+        let all = self.job_ids().all.range((bound, bound));
+        let unclaimed = IdHash::of_unclaimed();
+        for (id, stored) in all.filter(|(id, stored)| is_removed(stored) && **id != unclaimed) {
             count += u64::from(stored.stored_ms >= horizon_ms);
             let cause = stored
                 .removal
@@ -164,7 +191,12 @@ impl<E: LogEnv> Replica<E> {
                 && !self.derived.outcomes.proposed_ids.contains(id)
                 && in_batch.insert(*id)
         });
-        (Claim { ids, ..*wanted }, duplicates)
+        let claim = Claim {
+            ids,
+            moves: Vec::new(),
+            ..*wanted
+        };
+        (claim, duplicates)
     }
 
     fn check_id_count(&mut self, claim: &Claim, max: usize) -> Result<(), ProposeError> {
@@ -184,7 +216,10 @@ impl<E: LogEnv> Replica<E> {
         {
             return Ok(());
         }
-        self.derived.outcomes.ids_rejected_ms = Some(claim.now_ms);
+        self.derived.outcomes.id_rejection = Some(IdRejection {
+            at_ms: claim.now_ms,
+            free: max.saturating_sub(count),
+        });
         Err(ProposeError::TooManyIds { max })
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use siphasher::sip128::SipHasher24;
 
+use super::{Move, PositionChange};
 use crate::Offset;
 
 /// Stands for an id of any length. Logs store it, so the function never changes.
@@ -20,6 +21,12 @@ impl IdHash {
     #[must_use]
     pub fn of(id: &[u8]) -> Self {
         Self(SipHasher24::new().hash(id).as_bytes())
+    }
+
+    /// Marks the last job whose id was not claimed, such as a copy. It is the hash of the empty id, which no sender can use.
+    #[must_use]
+    pub fn of_unclaimed() -> Self {
+        Self::of(&[])
     }
 
     /// The hash as logs store it.
@@ -38,6 +45,8 @@ pub struct Claim {
     pub horizon_ms: i64,
     /// Each id with the index of its record, in the order of the records.
     pub ids: Vec<(u32, IdHash)>,
+    /// The new positions of the schedules that have made its jobs.
+    pub moves: Vec<Move>,
 }
 
 /// The change by which the ids of a mirror or a restored partition follow those of its source.
@@ -53,8 +62,10 @@ pub struct IdList {
 pub enum BatchIds {
     /// It removes the records whose ids are known.
     New(Claim),
-    /// The jobs return from the dead letters. All are stored, and their ids that are still known name them from now on.
+    /// The jobs are copies, or return from the dead letters. All are stored, and their ids that are still known name them from now on.
     Returning(Claim),
+    /// The jobs are from schedules, and have no ids. It rejects them unless all of these changes take effect.
+    Scheduled(Vec<PositionChange>),
 }
 
 /// The job that has an id.

@@ -1,11 +1,11 @@
 //! The stored state of one share group in one partition, and its changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Claim, IdHash, IdList, StoredId};
+use super::{Claim, EndingChanges, Endings, IdHash, IdList, Move, StoredId};
 use crate::import::MirrorMark;
 use crate::{LogIndex, Offset};
 
@@ -23,6 +23,8 @@ pub struct Ledger {
     pub timetables: BTreeMap<LogIndex, Timetable>,
     /// What workers and operators have said about single jobs.
     pub notes: BTreeMap<Offset, Note>,
+    /// How its recent jobs have ended.
+    pub endings: Endings,
 }
 
 /// A fact about a job that its [`Stage`] does not hold.
@@ -34,6 +36,25 @@ pub enum Note {
     Expedited,
     /// Why the last delivery of the job has failed.
     Reason(Arc<str>),
+    /// The same for a failed job, with the entry that has the [detail](Change::Detail). The reason may be empty.
+    Detailed(Arc<str>, LogIndex),
+}
+
+impl Note {
+    /// `None`: it is about an unread job.
+    #[must_use]
+    pub fn reason(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::Reason(reason) | Self::Detailed(reason, _) => Some(reason),
+            Self::Cancelled | Self::Expedited => None,
+        }
+    }
+
+    /// The note in a copy of its partition, which has other entries.
+    #[must_use]
+    pub fn copied(&self) -> Self {
+        (self.reason().cloned()).map_or_else(|| self.clone(), Self::Reason)
+    }
 }
 
 /// An unfinished record.
@@ -152,6 +173,10 @@ pub enum Change {
     Ids(IdList),
     /// Leaves it as it is, and notes that the jobs of these ids are removed.
     Removals(Vec<(IdHash, StoredId)>),
+    /// Leaves it as it is, and moves schedules without a job.
+    Positions(Vec<Move>),
+    /// Has no effect. A later note names this entry as the detail of a failure.
+    Detail(Arc<str>),
 }
 
 /// New values of a ledger.
@@ -169,6 +194,8 @@ pub struct Amendment {
     pub scheduled: Vec<DueJob>,
     /// Ascending. `None` removes a note.
     pub notes: Vec<(Offset, Option<Note>)>,
+    /// `None`: they stay as they are.
+    pub endings: Option<EndingChanges>,
 }
 
 impl Stage {
@@ -234,6 +261,7 @@ impl Ledger {
             jobs: BTreeMap::new(),
             timetables: BTreeMap::new(),
             notes: BTreeMap::new(),
+            endings: Endings::NONE,
         }
     }
 
@@ -243,6 +271,13 @@ impl Ledger {
         let scheduled = self.timetables.values().map(|it| it.offsets.start);
         let first_job = self.jobs.keys().next().copied();
         scheduled.chain(first_job).fold(self.cursor, Offset::min)
+    }
+
+    /// Whether a job is unfinished that is neither delayed nor ordered, and so in no timetable.
+    #[must_use]
+    pub fn has_plain_job(&self, offset: Offset) -> bool {
+        self.jobs.contains_key(&offset)
+            || offset >= self.cursor && self.notes.get(&offset) != Some(&Note::Cancelled)
     }
 
     /// The number of unfinished records before the cursor.
@@ -262,15 +297,35 @@ impl Ledger {
         swap_values(&mut self.jobs, &mut amendment.jobs);
         swap_values(&mut self.notes, &mut amendment.notes);
         swap_values(&mut self.timetables, &mut amendment.timetables);
+        if let Some(changes) = &mut amendment.endings {
+            self.endings.swap(changes);
+        }
         amendment
     }
 }
 
-fn swap_values<K: Ord + Copy, V>(map: &mut BTreeMap<K, V>, values: &mut [(K, Option<V>)]) {
+pub(super) fn swap_values<K: Ord + Copy, V>(
+    map: &mut BTreeMap<K, V>,
+    values: &mut [(K, Option<V>)],
+) {
     for (key, value) in values {
         *value = match value.take() {
             Some(new) => map.insert(*key, new),
             None => map.remove(key),
         };
     }
+}
+
+/// The values that turn one map into the other, ascending.
+pub(super) fn changes<K: Ord + Copy, V: Clone + PartialEq>(
+    present: &BTreeMap<K, V>,
+    wanted: &BTreeMap<K, V>,
+) -> Vec<(K, Option<V>)> {
+    let keys = BTreeSet::from_iter(present.keys().chain(wanted.keys()));
+    let changed = keys
+        .into_iter()
+        .filter(|key| present.get(key) != wanted.get(key));
+    changed
+        .map(|key| (*key, wanted.get(key).cloned()))
+        .collect()
 }

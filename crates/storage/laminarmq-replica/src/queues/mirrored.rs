@@ -13,9 +13,11 @@ use std::sync::Arc;
 
 use laminarmq::LogEnv;
 
+use super::ledger::changes;
 use super::{
-    Amendment, Change, DueJob, GROUP_NAME_BYTES_MAX, GROUPS_MAX, IDS_MAX, IdList, JOBS_MAX, Ledger,
-    NOTES_MAX, Note, REASON_BYTES_MAX, REASONS_MAX, TIMETABLES_MAX, Update,
+    Amendment, Change, DueJob, ENDINGS_MAX, Endings, GROUP_NAME_BYTES_MAX, GROUPS_MAX, IDS_MAX,
+    IdList, JOBS_MAX, Ledger, NOTES_MAX, Note, REASON_BYTES_MAX, REASONS_MAX, TIMETABLES_MAX,
+    Update,
 };
 use crate::replica::Replica;
 use crate::{LogIndex, Offset, ProposeError, Term};
@@ -211,14 +213,12 @@ impl<E: LogEnv> Replica<E> {
 fn are_within_limits(ledgers: &[&Ledger]) -> bool {
     let sum = |count: fn(&Ledger) -> usize| ledgers.iter().map(|it| count(it)).sum::<usize>();
     let notes = ledgers.iter().flat_map(|ledger| ledger.notes.values());
-    let mut reasons = notes.filter_map(|note| match note {
-        Note::Reason(reason) => Some(reason),
-        Note::Cancelled | Note::Expedited => None,
-    });
+    let mut reasons = notes.filter_map(Note::reason);
     ledgers.len() <= GROUPS_MAX
         && sum(|it| it.jobs.len()) <= JOBS_MAX
         && sum(|it| it.timetables.len()) <= TIMETABLES_MAX
         && sum(|it| it.notes.len()) <= NOTES_MAX
+        && sum(|it| it.endings.runs.len()) <= ENDINGS_MAX
         && reasons.clone().count() <= REASONS_MAX
         && reasons.all(|reason| reason.len() <= REASON_BYTES_MAX)
 }
@@ -230,7 +230,8 @@ impl ShareChange {
             Self::Timetable(jobs) => jobs.iter().map(|job| job.offset.next()).max(),
             Self::Ledger { ledger, .. } => ledger.as_ref().map(|ledger| {
                 let noted = ledger.notes.last_key_value().map(|(it, _)| it.next());
-                ledger.cursor.max(noted.unwrap_or_default())
+                let ended = ledger.endings.runs.last_key_value().map(|(_, run)| run.end);
+                ledger.cursor.max(noted.max(ended).unwrap_or_default())
             }),
             Self::Ids(_, list) => list.added.iter().map(|(_, it)| it.offset.next()).max(),
         };
@@ -262,18 +263,22 @@ impl Ledger {
             timetables: changes(&self.timetables, &wanted.timetables),
             scheduled: Vec::new(),
             notes: changes(&self.notes, &wanted.notes),
+            endings: self.endings.changes_to(&wanted.endings),
         }
     }
 
-    /// Encodes all but the timetables, for a copy in which no worker holds a job.
+    /// Encodes all but the timetables and the endings, for a copy in which no worker holds a job.
     #[must_use]
     pub fn encode_jobs(&self) -> Vec<u8> {
         let jobs = self.jobs.iter();
+        let notes = self.notes.iter();
         let copy = Self {
             jobs: jobs
                 .map(|(offset, job)| (*offset, job.released()))
                 .collect(),
-            notes: self.notes.clone(),
+            notes: notes
+                .map(|(offset, note)| (*offset, note.copied()))
+                .collect(),
             ..Self::starting_at(self.cursor, LogIndex(0))
         };
         let empty = Self::starting_at(self.cursor, LogIndex(0));
@@ -292,18 +297,26 @@ impl Ledger {
     }
 }
 
-/// The values that turn one map into the other, ascending.
-fn changes<K: Ord + Copy, V: Clone + PartialEq>(
-    present: &BTreeMap<K, V>,
-    wanted: &BTreeMap<K, V>,
-) -> Vec<(K, Option<V>)> {
-    let keys = BTreeSet::from_iter(present.keys().chain(wanted.keys()));
-    let changed = keys
-        .into_iter()
-        .filter(|key| present.get(key) != wanted.get(key));
-    changed
-        .map(|key| (*key, wanted.get(key).cloned()))
-        .collect()
+impl Endings {
+    /// Empty if the ledger keeps none.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let amendment = |endings| Amendment {
+            endings: Some(endings),
+            ..Amendment::default()
+        };
+        let changes = Self::NONE.changes_to(self).map(amendment);
+        changes.map_or_default(|amendment| encode(Change::Amend(amendment)))
+    }
+
+    /// The inverse of [`Self::encode`].
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::NONE);
+        }
+        Ledger::decode_jobs(bytes).map(|ledger| ledger.endings)
+    }
 }
 
 impl IdList {

@@ -2,13 +2,17 @@
 //!
 //! - The leader claims the ids in the headers of a batch as it appends the batch, so a promotion at any moment finds no job
 //!   without its id.
+//! - The same claim moves the schedules that the headers name, so a promotion repeats no due time.
 //! - Only the source knows when a job was stored, whether it was removed, and whether its header counts at all. Its list of ids
 //!   corrects the claims later, and never touches those of jobs that are newer than the list.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::{Claim, IDS_MAX, IdHash, IdList, JobIds, StoredId};
+use super::{
+    Claim, IDS_MAX, IdHash, IdList, JobIds, Move, Positions, SchedulePosition, ScheduledJob,
+    StoredId,
+};
 use crate::Offset;
 
 /// The ids in the records of one step of a mirror.
@@ -18,6 +22,8 @@ pub struct ArrivedIds {
     now_ms: i64,
     /// Ascending by offset, and at most [`IDS_MAX`].
     ids: Vec<(Offset, IdHash)>,
+    /// The jobs of schedules, ascending by offset. The due times of each schedule ascend too.
+    scheduled: Vec<(IdHash, ScheduledJob)>,
 }
 
 impl ArrivedIds {
@@ -26,11 +32,50 @@ impl ArrivedIds {
     pub fn new(now_ms: i64, mut ids: Vec<(Offset, IdHash)>) -> Self {
         ids.sort_unstable();
         ids.drain(..ids.len().saturating_sub(IDS_MAX));
-        Self { now_ms, ids }
+        Self {
+            now_ms,
+            ids,
+            scheduled: Vec::new(),
+        }
+    }
+
+    /// Adds the jobs of schedules, in the order of their offsets. One that has returned from the dead letters is left out.
+    #[must_use]
+    pub fn with_scheduled(self, mut scheduled: Vec<(IdHash, ScheduledJob)>) -> Self {
+        let mut latest = BTreeMap::new();
+        scheduled.retain(|(key, job)| {
+            let latest_ms = latest.entry(*key).or_insert(i64::MIN);
+            let is_later = job.due_ms > *latest_ms;
+            *latest_ms = job.due_ms.max(*latest_ms);
+            is_later
+        });
+        Self { scheduled, ..self }
+    }
+
+    /// The moves for the batch with these offsets. `positions` are those before the step.
+    fn moves(&self, batch: &Range<Offset>, positions: &Positions) -> Vec<Move> {
+        let first = (self.scheduled).partition_point(|(_, job)| job.offset < batch.start);
+        let jobs = self.scheduled[first..].iter();
+        let last_jobs = jobs.take_while(|(_, job)| job.offset < batch.end).copied();
+        let moves = BTreeMap::from_iter(last_jobs)
+            .into_iter()
+            .filter_map(|(key, job)| {
+                let present = positions.get(&key).copied().unwrap_or_default();
+                let moved = SchedulePosition {
+                    done_ms: job.due_ms,
+                    last_job: Some(ScheduledJob {
+                        offset: Offset(job.offset.get() - batch.start.get()),
+                        ..job
+                    }),
+                    ..present
+                };
+                (job.due_ms > present.done_ms).then_some((key, Some(moved)))
+            });
+        moves.collect()
     }
 
     /// The claim for the batch with these offsets. It forgets no id.
-    pub(crate) fn claim(&self, batch: &Range<Offset>) -> Claim {
+    pub(crate) fn claim(&self, batch: &Range<Offset>, positions: &Positions) -> Claim {
         let first = self.ids.partition_point(|(at, _)| *at < batch.start);
         let ids = self.ids[first..].iter().map_while(|(offset, id)| {
             let index = u32::try_from(offset.get() - batch.start.get()).ok()?;
@@ -39,6 +84,7 @@ impl ArrivedIds {
         Claim {
             now_ms: self.now_ms,
             ids: ids.collect(),
+            moves: self.moves(batch, positions),
             ..Claim::default()
         }
     }

@@ -5,6 +5,7 @@
 //! - The leader keeps the ledgers of a partition within the limits below, so that they fit into one checkpoint.
 
 mod derive;
+mod endings;
 mod format;
 mod id_proposals;
 mod job_ids;
@@ -12,12 +13,14 @@ mod ledger;
 mod mirrored;
 mod mirrored_ids;
 mod overhead;
+mod positions;
 mod replica;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use derive::{Outcomes, Table};
-pub use id_proposals::DuplicateIds;
+pub use endings::{EndedRun, EndingChanges, Endings, Fate};
+pub use id_proposals::{DuplicateIds, IdRejection};
 pub use job_ids::{BatchIds, Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
 pub use ledger::{
     Amendment, Change, Deadline, DueJob, Failure, Grace, Holder, Job, KeyHash, Ledger, Note, Stage,
@@ -25,6 +28,7 @@ pub use ledger::{
 };
 pub use mirrored::{ShareChange, ShareSnapshot, ShareStep, ShareStepError};
 pub use mirrored_ids::ArrivedIds;
+pub use positions::{EarlyTimes, Move, PositionChange, Positions, SchedulePosition, ScheduledJob};
 
 /// Maximum number of share groups of a partition.
 pub const GROUPS_MAX: usize = 64;
@@ -50,11 +54,19 @@ pub const REASONS_MAX: usize = 4096;
 /// Maximum length of a reason, in bytes.
 pub const REASON_BYTES_MAX: usize = 200;
 
+/// Maximum number of runs in the endings of a partition. Only the ledger of a declared queue has them.
+pub const ENDINGS_MAX: usize = 16_384;
+
+/// Maximum number of schedules whose positions a partition has.
+pub const POSITIONS_MAX: usize = 16_384;
+
 /// Maximum size in bytes of the ledgers in a checkpoint.
 pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = format::TABLE_BYTES_MAX
     + GROUPS_MAX * format::LEDGER_BYTES_MAX
     + JOBS_MAX * format::RUN_BYTES_MAX
     + TIMETABLES_MAX * format::TIMETABLE_BYTES
     + NOTES_MAX * format::NOTE_BYTES
-    + REASONS_MAX * REASON_BYTES_MAX
+    + REASONS_MAX * (REASON_BYTES_MAX + size_of::<u64>())
+    + ENDINGS_MAX * format::ENDING_BYTES_MAX
+    + POSITIONS_MAX * format::POSITION_BYTES_MAX
     + IDS_MAX * format::ID_BYTES;

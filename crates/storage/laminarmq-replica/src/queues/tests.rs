@@ -12,6 +12,20 @@ const DEADLINE: Deadline = Deadline {
     duration_ms: 5,
 };
 
+const POSITION: SchedulePosition = SchedulePosition {
+    since_ms: 1,
+    done_ms: 2,
+    skipped: 3,
+    last_job: Some(ScheduledJob {
+        offset: Offset(4),
+        due_ms: 5,
+    }),
+    early: Some(EarlyTimes {
+        first_ms: 6,
+        last_ms: 7,
+    }),
+};
+
 fn job(stage: Stage) -> Job {
     Job {
         stage,
@@ -65,6 +79,7 @@ fn history() -> Vec<Update> {
     let changes = [
         Change::Start(Offset(5)),
         Change::Amend(Amendment {
+            endings: None,
             previous: LogIndex(1),
             cursor: Offset(20),
             jobs: (10..).map(Offset).zip(stages.map(job).map(Some)).collect(),
@@ -73,6 +88,7 @@ fn history() -> Vec<Update> {
             notes: Vec::new(),
         }),
         Change::Amend(Amendment {
+            endings: None,
             previous: LogIndex(2),
             cursor: Offset(30),
             jobs: vec![(Offset(10), None), (Offset(12), Some(job(Stage::Ready)))],
@@ -200,6 +216,7 @@ fn claim_takes_effect_only_with_its_batch() {
     let id = IdHash::of(b"order-7");
     let claim = Claim {
         ids: vec![(0, id)],
+        moves: vec![(id, Some(POSITION))],
         ..Claim::default()
     };
     let mut builder = BatchBuilder::new(Compression::None);
@@ -223,11 +240,66 @@ fn claim_takes_effect_only_with_its_batch() {
                 header,
             })
             .unwrap();
-        outcomes.table.ids.find(id, 0).is_some()
+        let has_id = outcomes.table.ids.find(id, 0).is_some();
+        assert_eq!(
+            outcomes.table.positions.get(&id),
+            has_id.then_some(&POSITION)
+        );
+        has_id
     };
     assert!(!has_id_after(1, EntryKind::Outcomes));
     assert!(has_id_after(2, EntryKind::Data));
     assert!(!has_id_after(2, EntryKind::Noop));
     assert!(!has_id_after(3, EntryKind::Data));
     assert!(has_id_after(2, EntryKind::Data));
+}
+
+#[test]
+fn checkpoint_and_truncation_keep_positions_endings_and_details() {
+    let dead = EndedRun {
+        fate: Fate::Dead {
+            partition: 1,
+            letter: Offset(9),
+        },
+        end: Offset(4),
+        at_ms: 77,
+    };
+    let amendment = Amendment {
+        previous: LogIndex(1),
+        cursor: Offset(5),
+        notes: vec![(Offset(4), Some(Note::Detailed("why".into(), LogIndex(2))))],
+        endings: Some(EndingChanges {
+            known_from: Offset(1),
+            runs: vec![(Offset(2), Some(dead))],
+        }),
+        ..Amendment::default()
+    };
+    let changes = [
+        Change::Start(Offset(0)),
+        Change::Detail("a trace".into()),
+        Change::Amend(amendment),
+        Change::Positions(vec![(IdHash::of(b"nightly"), Some(POSITION))]),
+    ];
+    let mut outcomes = Outcomes::default();
+    for (index, change) in (1..).zip(changes) {
+        let entry = Entry {
+            index: LogIndex(index),
+            kind: EntryKind::Outcomes,
+            flags: 0,
+            payload: &Payload::whole(update(change).encode().into()),
+            header: None,
+        };
+        outcomes.apply(&entry).unwrap();
+    }
+    let mut bytes = Vec::new();
+    outcomes.write_checkpoint(&mut bytes);
+    let table = Table::decode(&mut Cursor::new(&bytes), LogIndex(5)).unwrap();
+    assert_eq!(table.ledgers, outcomes.table.ledgers);
+    assert_eq!(Vec::from_iter(table.positions.into_values()), [POSITION]);
+    let endings = &table.ledgers["mails"].endings;
+    assert_eq!(endings.fate_of(Offset(3)), Some(dead.fate.later_by(1)));
+    assert_eq!(Endings::decode(&endings.encode()).as_ref(), Some(endings));
+    assert!(outcomes.undo(LogIndex(3)));
+    assert!(outcomes.table.positions.is_empty());
+    assert_eq!(outcomes.table.ledgers["mails"].endings, Endings::NONE);
 }

@@ -2,7 +2,15 @@
 //!
 //! A checkpoint stores each ledger as the amendment that makes it from an empty one.
 
+mod endings;
+mod positions;
+
 use std::sync::Arc;
+
+pub(super) use self::endings::ENDING_BYTES_MAX;
+use self::endings::write_endings;
+pub(super) use self::positions::POSITION_BYTES_MAX;
+use self::positions::write_moves;
 
 use super::derive::Table;
 use super::job_ids::{Claim, IdHash, IdList, JobIds, Removal, RemovalCause, StoredId};
@@ -11,7 +19,7 @@ use super::ledger::{
     Timetable, Update,
 };
 use super::overhead::{Overhead, SPANS_MAX, Span};
-use super::{GROUP_NAME_BYTES_MAX, JOBS_MAX};
+use super::{EndingChanges, GROUP_NAME_BYTES_MAX, JOBS_MAX, Positions};
 use crate::import::{BOOKMARK_BYTES_MAX, MirrorMark};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
@@ -26,6 +34,13 @@ const CLAIM: u8 = 5;
 const MIRROR: u8 = 6;
 const IDS: u8 = 7;
 const REMOVALS: u8 = 8;
+const AMEND_WITH_ENDINGS: u8 = 9;
+const CLAIM_WITH_MOVES: u8 = 10;
+const POSITIONS: u8 = 11;
+const DETAIL: u8 = 12;
+
+/// Added to the count of the spans in a checkpoint if the positions and the endings follow them. Feature level 26.
+const WITH_POSITIONS_AND_ENDINGS: u32 = 1 << 31;
 
 /// Added to the count of a list of ids in which the removal of each replaces the highest byte of its time. A further byte would
 /// not fit into a checkpoint. Versions before feature level 25 know no such list.
@@ -47,10 +62,11 @@ const LAPSED: u8 = 8;
 const CANCELLED: u8 = 1;
 const EXPEDITED: u8 = 2;
 const REASON: u8 = 3;
+const DETAILED: u8 = 4;
 
 const MARK_BYTES_MAX: usize = 4 + 1 + 8 + 1 + BOOKMARK_BYTES_MAX;
-pub(super) const TABLE_BYTES_MAX: usize = 3 * 4 + SPANS_MAX * (8 + 8) + MARK_BYTES_MAX;
-pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 4 * 4;
+pub(super) const TABLE_BYTES_MAX: usize = 4 * 4 + SPANS_MAX * (8 + 8) + MARK_BYTES_MAX;
+pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 4 * 4 + (8 + 4);
 pub(super) const RUN_BYTES_MAX: usize = 8 + 4 + 1 + (8 + 8 + 4) + 2 + 4;
 pub(super) const TIMETABLE_BYTES: usize = 8 + 4 + 4 * 8;
 pub(super) const NOTE_BYTES: usize = 8 + 1 + 1;
@@ -69,17 +85,7 @@ impl Update {
                 out.push(START);
                 out.extend(cursor.get().to_le_bytes());
             }
-            Change::Amend(amendment) if amendment.notes.is_empty() => {
-                out.push(AMEND);
-                write_amendment(&mut out, amendment);
-            }
-            Change::Amend(amendment) => {
-                out.push(AMEND_WITH_NOTES);
-                write_amendment(&mut out, amendment);
-                write_list(&mut out, &amendment.notes, |out, (offset, note)| {
-                    write_note(out, *offset, note.as_ref());
-                });
-            }
+            Change::Amend(amendment) => write_tagged_amendment(&mut out, amendment),
             Change::Delete => out.push(DELETE),
             Change::Mirror(mark) => {
                 out.push(MIRROR);
@@ -95,9 +101,16 @@ impl Update {
                 write_ids(&mut out, removed.iter().copied());
             }
             Change::Claim(claim, batch_crc) => {
-                out.push(CLAIM);
                 write_claim(&mut out, claim);
                 out.extend(batch_crc.to_le_bytes());
+            }
+            Change::Positions(moves) => {
+                out.push(POSITIONS);
+                write_moves(&mut out, moves.iter().copied());
+            }
+            Change::Detail(text) => {
+                out.push(DETAIL);
+                out.extend(text.as_bytes());
             }
         }
         out
@@ -106,7 +119,9 @@ impl Update {
     /// If this payload is a claim, the CRC of its batch. It decodes nothing else.
     #[must_use]
     pub fn claimed_crc(bytes: &[u8]) -> Option<u32> {
-        let claim = bytes.strip_prefix(&[VERSION, 0, CLAIM])?;
+        let [VERSION, 0, CLAIM | CLAIM_WITH_MOVES, claim @ ..] = bytes else {
+            return None;
+        };
         claim.last_chunk().copied().map(u32::from_le_bytes)
     }
 
@@ -139,10 +154,22 @@ impl Table {
             write_text(out, group);
             write_amendment(out, &whole);
         });
-        write_list(out, &self.overhead.0, |out, span| {
+        let has_more = !self.positions.is_empty()
+            || (self.ledgers.values()).any(|ledger| ledger.endings.are_kept());
+        let count = u32::try_from(self.overhead.0.len()).expect("bounded by SPANS_MAX");
+        let flag = if has_more {
+            WITH_POSITIONS_AND_ENDINGS
+        } else {
+            0
+        };
+        out.extend((count | flag).to_le_bytes());
+        for span in &self.overhead.0 {
             out.extend(span.last.get().to_le_bytes());
             out.extend(span.bytes.to_le_bytes());
-        });
+        }
+        if has_more {
+            self.encode_positions_and_endings(out);
+        }
         // Versions before feature level 21 know no further bytes.
         if self.ids.count() > 0
             || self.ledgers.values().any(|ledger| !ledger.notes.is_empty())
@@ -152,6 +179,22 @@ impl Table {
         }
         if let Some(mark) = &self.mirror {
             write_mark(out, mark);
+        }
+    }
+
+    fn encode_positions_and_endings(&self, out: &mut Vec<u8>) {
+        let positions = self.positions.iter();
+        write_moves(
+            out,
+            positions.map(|(key, position)| (*key, Some(*position))),
+        );
+        for ledger in self.ledgers.values() {
+            let runs = ledger.endings.runs.iter();
+            let all = EndingChanges {
+                known_from: ledger.endings.known_from,
+                runs: runs.map(|(first, run)| (*first, Some(*run))).collect(),
+            };
+            write_endings(out, &all);
         }
     }
 
@@ -238,6 +281,25 @@ fn write_list<T>(
     out[at..at + 4].copy_from_slice(&count.to_le_bytes());
 }
 
+/// Uses the oldest form that has all of it.
+fn write_tagged_amendment(out: &mut Vec<u8>, amendment: &Amendment) {
+    let tag = match (&amendment.endings, amendment.notes.is_empty()) {
+        (Some(_), _) => AMEND_WITH_ENDINGS,
+        (None, false) => AMEND_WITH_NOTES,
+        (None, true) => AMEND,
+    };
+    out.push(tag);
+    write_amendment(out, amendment);
+    if tag != AMEND {
+        write_list(out, &amendment.notes, |out, (offset, note)| {
+            write_note(out, *offset, note.as_ref());
+        });
+    }
+    if let Some(changes) = &amendment.endings {
+        write_endings(out, changes);
+    }
+}
+
 fn write_amendment(out: &mut Vec<u8>, amendment: &Amendment) {
     out.extend(amendment.previous.get().to_le_bytes());
     out.extend(amendment.cursor.get().to_le_bytes());
@@ -288,16 +350,26 @@ fn write_note(out: &mut Vec<u8>, offset: Offset, note: Option<&Note>) {
             out.push(REASON);
             write_text(out, reason);
         }
+        Some(Note::Detailed(reason, entry)) => {
+            out.push(DETAILED);
+            write_text(out, reason);
+            out.extend(entry.get().to_le_bytes());
+        }
     }
 }
 
 fn write_claim(out: &mut Vec<u8>, claim: &Claim) {
+    let has_moves = !claim.moves.is_empty();
+    out.push(if has_moves { CLAIM_WITH_MOVES } else { CLAIM });
     out.extend(claim.now_ms.to_le_bytes());
     out.extend(claim.horizon_ms.to_le_bytes());
     write_list(out, &claim.ids, |out, (index, id)| {
         out.extend(index.to_le_bytes());
         out.extend(id.0);
     });
+    if has_moves {
+        write_moves(out, claim.moves.iter().copied());
+    }
 }
 
 fn write_job(out: &mut Vec<u8>, job: &Job) {
@@ -379,12 +451,23 @@ impl<'a> Reader<'a> {
             AMEND => Change::Amend(self.amendment()?),
             DELETE => Change::Delete,
             MIRROR => Change::Mirror(self.mark()?),
-            AMEND_WITH_NOTES => {
-                let amendment = self.amendment()?;
-                Change::Amend(Amendment {
-                    notes: self.notes()?,
-                    ..amendment
-                })
+            tag @ (AMEND_WITH_NOTES | AMEND_WITH_ENDINGS) => {
+                let mut amendment = self.amendment()?;
+                amendment.notes = self.notes()?;
+                if tag == AMEND_WITH_ENDINGS {
+                    amendment.endings = Some(self.endings()?);
+                }
+                Change::Amend(amendment)
+            }
+            CLAIM_WITH_MOVES => {
+                let mut claim = self.claim()?;
+                claim.moves = self.moves()?;
+                Change::Claim(claim, self.u32()?)
+            }
+            POSITIONS => Change::Positions(self.moves()?),
+            DETAIL => {
+                let text = str::from_utf8(std::mem::take(&mut self.rest));
+                Change::Detail(text.map_err(|_| Invalid)?.into())
             }
             CLAIM => Change::Claim(self.claim()?, self.u32()?),
             IDS => Change::Ids(IdList {
@@ -406,19 +489,26 @@ impl<'a> Reader<'a> {
             ledger.amend(whole.previous, whole);
             Ok((group, ledger))
         })?;
-        let spans: Vec<_> = self.list(|reader| {
-            Ok(Span {
-                last: LogIndex(reader.u64()?),
-                bytes: reader.u64()?,
-            })
-        })?;
-        require(spans.len() <= SPANS_MAX)?;
+        let flagged_count = self.u32()?;
+        let count = (flagged_count & !WITH_POSITIONS_AND_ENDINGS) as usize;
+        require(count <= SPANS_MAX)?;
+        let mut spans = Vec::with_capacity(count);
+        for _ in 0..count {
+            spans.push(Span {
+                last: LogIndex(self.u64()?),
+                bytes: self.u64()?,
+            });
+        }
         let mut table = Table {
             ledgers,
             overhead: Overhead(spans),
             ids: JobIds::default(),
             mirror: None,
+            positions: Positions::new(),
         };
+        if flagged_count & WITH_POSITIONS_AND_ENDINGS != 0 {
+            self.add_positions_and_endings(&mut table)?;
+        }
         if !self.rest.is_empty() {
             self.add_notes_and_ids(&mut table)?;
         }
@@ -426,6 +516,16 @@ impl<'a> Reader<'a> {
             table.mirror = Some(Box::new(self.mark()?));
         }
         Ok(table)
+    }
+
+    fn add_positions_and_endings(&mut self, table: &mut Table) -> Result<(), Invalid> {
+        for (key, position) in self.moves()? {
+            table.positions.insert(key, position.ok_or(Invalid)?);
+        }
+        for ledger in table.ledgers.values_mut() {
+            ledger.endings.swap(&mut self.endings()?);
+        }
+        Ok(())
     }
 
     fn add_notes_and_ids(&mut self, table: &mut Table) -> Result<(), Invalid> {
@@ -472,6 +572,7 @@ impl<'a> Reader<'a> {
             CANCELLED => Some(Note::Cancelled),
             EXPEDITED => Some(Note::Expedited),
             REASON => Some(Note::Reason(self.text()?)),
+            DETAILED => Some(Note::Detailed(self.text()?, self.earlier_entry()?)),
             _ => return Err(Invalid),
         })
     }
@@ -493,6 +594,7 @@ impl<'a> Reader<'a> {
             now_ms: self.i64()?,
             horizon_ms: self.i64()?,
             ids: self.list(|reader| Ok((reader.u32()?, IdHash(reader.array()?))))?,
+            moves: Vec::new(),
         })
     }
 
@@ -533,6 +635,7 @@ impl<'a> Reader<'a> {
             timetables,
             scheduled,
             notes: Vec::new(),
+            endings: None,
         })
     }
 
