@@ -397,6 +397,7 @@ pub enum QueueInput<O: ShardTypeConfig> {
     Groups(O::QueueReply),
     /// The answer is `Answer::Mirror`.
     Mirror(queues::MirrorRequest, O::QueueReply),
+    Schedules(queues::ScheduleRequest, O::QueueReply),
     /// The response to [`QueueOutput::ClockAt`].
     Clock(QueueTime),
     /// The result of [`QueueOutput::Read`].

@@ -517,7 +517,8 @@ impl<O: ShardTypeConfig> Shard<O> {
                 Err(error),
                 QueueInput::Request(_, reply)
                 | QueueInput::Groups(reply)
-                | QueueInput::Mirror(_, reply),
+                | QueueInput::Mirror(_, reply)
+                | QueueInput::Schedules(_, reply),
             ) => {
                 Outbox(group, out).reply(reply, Err(error));
             }

@@ -13,6 +13,9 @@ const DISPATCHED_BYTES: u64 = 160;
 const NOTE_BYTES: u64 = 64;
 const REASON_BYTES: u64 = 256;
 const ID_BYTES: u64 = 128;
+/// The same for a run of endings, with its copy in a dispatcher, and for the position of a schedule.
+const ENDING_BYTES: u64 = 192;
+const POSITION_BYTES: u64 = 192;
 /// The number of ids that a partition may have, whatever the others use.
 const IDS_GUARANTEED: usize = 1000;
 
@@ -63,6 +66,7 @@ impl Usage {
     pub(crate) fn of_ledger(ledger: &Ledger) -> Self {
         Self::of(ledger.jobs.len(), ledger.timetables.len(), STORED_BYTES)
             .with_notes(ledger.notes.len())
+            .with_endings(ledger.endings.runs.len())
     }
 
     /// Including the ledger.
@@ -76,6 +80,20 @@ impl Usage {
             bytes: self.bytes
                 + count as u64 * NOTE_BYTES
                 + count.min(self.jobs) as u64 * REASON_BYTES,
+            ..self
+        }
+    }
+
+    pub(super) fn with_endings(self, runs: usize) -> Self {
+        Self {
+            bytes: self.bytes + runs as u64 * ENDING_BYTES,
+            ..self
+        }
+    }
+
+    pub(super) fn with_positions(self, count: usize) -> Self {
+        Self {
+            bytes: self.bytes + count as u64 * POSITION_BYTES,
             ..self
         }
     }

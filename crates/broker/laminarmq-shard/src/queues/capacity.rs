@@ -36,6 +36,11 @@ impl QueueBudget {
             || space.spare_bytes() < 2 * DEAD_LETTER_BYTES_MAX
             || self.needs_all_of(space.spare_bytes() / 2)
     }
+
+    /// Whether queues may store the details of failures, each of which is written twice.
+    pub(super) fn has_space_for_details(&self, space: &dyn DiskSpace) -> bool {
+        space.level() == Level::Open && !self.needs_all_of(space.spare_bytes() / 2)
+    }
 }
 
 /// The unfinished jobs.

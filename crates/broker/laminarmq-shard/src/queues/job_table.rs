@@ -26,6 +26,8 @@ pub(super) struct Tracked {
     ends_ms: u64,
     /// Set from its due time until its first delivery. It waits again if the wall clock turns out to have been ahead.
     pub(super) was_due_ms: Option<i64>,
+    /// The time from which a job waits for its first delivery, in milliseconds since the Unix epoch. It is 0 if that is unknown.
+    pub(super) ready_ms: i64,
     /// For a job that is held.
     pub(super) recorded: Recorded,
 }
@@ -50,6 +52,7 @@ impl Tracked {
             job: Job { stage, ..job },
             ends_ms,
             was_due_ms,
+            ready_ms: was_due_ms.unwrap_or(0),
             recorded,
         }
     }
@@ -301,7 +304,7 @@ impl JobTable {
         };
     }
 
-    fn first_with(&self, key: KeyHash) -> Option<Offset> {
+    pub(super) fn first_with(&self, key: KeyHash) -> Option<Offset> {
         let (found, offset) = self.by_key.range((key, Offset(0))..).next()?;
         (*found == key).then_some(*offset)
     }

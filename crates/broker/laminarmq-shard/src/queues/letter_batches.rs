@@ -1,18 +1,50 @@
 //! Turns failed jobs into batches of dead letters that fit their destination.
 
-use super::Amount;
 use super::records::each_job;
+use super::{Amount, Jobs};
 use bytes::Bytes;
+use laminarmq::{LogEnv, ReadPlan};
 use laminarmq_kafka::batch::{BatchBuilder, BatchError, Compression, PushError, Record};
-use laminarmq_replica::Offset;
+use laminarmq_replica::queues::{Change, Update};
+use laminarmq_replica::{LogIndex, Offset};
+use laminarmq_types::limits::BATCH_BYTES_MAX;
 use laminarmq_types::queues::Run;
 use laminarmq_types::queues::dead_letter::{HEADER_BYTES_MAX, Source, letter};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The failed jobs of one move.
 pub const DEAD_LETTERS_PER_MOVE: Amount = Amount {
     records_max: 1000,
     bytes_max: 512 << 10,
 };
+
+/// Maximum number of jobs with details in one move.
+const DETAILS_PER_MOVE: usize = 64;
+
+/// The details of failures, by their entries.
+pub type Details = BTreeMap<LogIndex, Arc<str>>;
+
+/// Returns the entries with the details of the jobs. Jobs with further details are left for the next move.
+pub fn limit_details<E: LogEnv>(jobs: &mut Jobs<E>) -> Vec<LogIndex> {
+    let mut detailed = jobs.runs.iter().filter(|run| run.detail.is_some());
+    if let Some(first_left) = detailed.nth(DETAILS_PER_MOVE).map(|run| run.offsets.start) {
+        jobs.split_off(first_left);
+    }
+    jobs.runs.iter().filter_map(|run| run.detail).collect()
+}
+
+/// It may wait for the disk. A letter is stored without a detail that cannot be read.
+pub fn read_details<E: LogEnv>(plans: Vec<(LogIndex, ReadPlan<E>)>) -> Details {
+    let read = |(index, plan): (LogIndex, ReadPlan<E>)| {
+        let entry = plan.read().ok()?.pop()?;
+        match Update::decode(&entry.value, index)?.change {
+            Change::Detail(text) => Some((index, text)),
+            _ => None,
+        }
+    };
+    plans.into_iter().filter_map(read).collect()
+}
 
 /// Upper bound of the size of the two lengths in a header, in bytes.
 const HEADER_FRAME_BYTES: usize = 10;
@@ -37,18 +69,31 @@ pub fn build(
     source: &Source<'_>,
     stored: &[Bytes],
     runs: &[Run],
+    details: &Details,
     batch_bytes_max: usize,
     now_ms: i64,
 ) -> Result<Vec<Letters>, LetterError> {
     let mut jobs = failed_jobs(stored, runs)?.into_iter().peekable();
+    let detail_of = |run: &Run, job: &Record| {
+        let detail = details.get(&run.detail?)?;
+        (letter_bytes_max(job) + detail.len() <= BATCH_BYTES_MAX as usize).then_some(&**detail)
+    };
     let mut built = Vec::new();
     while jobs.peek().is_some() {
         let mut batch = BatchBuilder::new(Compression::None);
         let mut offsets = Vec::new();
-        while let Some((run, job)) = jobs.next_if(|(_, job)| {
-            batch.is_empty() || batch.estimated_size() + letter_bytes_max(job) <= batch_bytes_max
+        while let Some((run, job)) = jobs.next_if(|(run, job)| {
+            let bytes = letter_bytes_max(job) + detail_of(run, job).map_or(0, str::len);
+            batch.is_empty() || batch.estimated_size() + bytes <= batch_bytes_max
         }) {
-            letter(&mut batch, source, &run, &job, now_ms)?;
+            letter(
+                &mut batch,
+                source,
+                &run,
+                &job,
+                detail_of(&run, &job),
+                now_ms,
+            )?;
             offsets.push(Offset(job.offset.unsigned_abs()));
         }
         if batch.estimated_size() > batch_bytes_max {

@@ -52,7 +52,10 @@ pub(super) const SEARCH_GAP_MAX: u64 = 1024;
 /// A partition without new jobs forgets expired ids after this number of milliseconds, all in one entry.
 pub(super) const ID_SWEEP_MS: i64 = 5000;
 
-/// A queue reports for this number of milliseconds that it has rejected a batch for its ids.
+/// A queue counts as out of ids while at most one of this many parts of their space is free.
+pub(super) const ID_MARGIN_PARTS: usize = 100;
+
+/// A queue reports for at least this number of milliseconds that it has rejected a batch for its ids.
 pub(super) const ID_REJECTION_REPORT_MS: u64 = 60_000;
 
 /// Numbers of jobs in the memory of one group. Tests and simulations lower them.

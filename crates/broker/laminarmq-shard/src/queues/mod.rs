@@ -15,15 +15,18 @@ pub(crate) mod backlog;
 mod budget;
 pub(crate) mod capacity;
 mod dispatcher;
+mod endings;
 mod job_table;
 pub mod letter_batches;
 pub mod limits;
 mod mirrored;
 mod notes;
+mod pacer;
 mod partition;
 mod read;
 pub mod records;
 pub mod request;
+pub mod schedules;
 pub(crate) mod share_groups;
 #[cfg(test)]
 mod tests;
@@ -40,6 +43,6 @@ pub use notes::shorten;
 pub use read::{ReadDone, ReadJob};
 pub use request::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Cancelled, Candidates, Hold,
-    Jobs, Listing, MirrorAnswer, MirrorRequest, Progress, QueueRequest, QueueTime, Request, Stale,
-    Stall, Totals, Waiter,
+    Jobs, Listing, MirrorAnswer, MirrorRequest, Progress, QueueRequest, QueueTime, Request,
+    ScheduleRequest, Scope, Stale, Stall, Standing, Totals, WAIT_BOUNDS_MS, Waiter, Waits,
 };

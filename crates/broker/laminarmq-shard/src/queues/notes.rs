@@ -1,7 +1,7 @@
 //! The notes of a dispatcher, within their limits.
 
-use laminarmq_replica::Offset;
 use laminarmq_replica::queues::{NOTES_MAX, Note, REASON_BYTES_MAX, REASONS_MAX};
+use laminarmq_replica::{LogIndex, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -24,10 +24,7 @@ impl Notes {
     pub(super) fn new(stored: &BTreeMap<Offset, Note>) -> Self {
         Self {
             all: stored.clone(),
-            reason_count: stored
-                .values()
-                .filter(|note| matches!(note, Note::Reason(_)))
-                .count(),
+            reason_count: stored.values().filter_map(Note::reason).count(),
             changed: BTreeSet::new(),
         }
     }
@@ -37,10 +34,29 @@ impl Notes {
     }
 
     pub(super) fn reason(&self, offset: Offset) -> Option<&Arc<str>> {
+        let reason = self.all.get(&offset)?.reason();
+        reason.filter(|reason| !reason.is_empty())
+    }
+
+    pub(super) fn detail(&self, offset: Offset) -> Option<LogIndex> {
         match self.all.get(&offset)? {
-            Note::Reason(reason) => Some(reason),
-            Note::Cancelled | Note::Expedited => None,
+            Note::Detailed(_, entry) => Some(*entry),
+            Note::Reason(_) | Note::Cancelled | Note::Expedited => None,
         }
+    }
+
+    /// Whether a failed job can get a detail.
+    pub(super) fn has_room_for_detail(&self, offset: Offset) -> bool {
+        self.reason_count < REASONS_MAX || self.all.contains_key(&offset)
+    }
+
+    /// Adds the entry with its detail to the reason of a failed job.
+    pub(super) fn set_detail(&mut self, offset: Offset, entry: LogIndex) {
+        let reason = self.reason(offset).cloned().unwrap_or_default();
+        self.remove(offset);
+        self.all.insert(offset, Note::Detailed(reason, entry));
+        self.changed.insert(offset);
+        self.reason_count += 1;
     }
 
     pub(super) fn cancelled_count(&self) -> u64 {
@@ -80,7 +96,7 @@ impl Notes {
 
     pub(super) fn remove(&mut self, offset: Offset) {
         if let Some(note) = self.all.remove(&offset) {
-            self.reason_count -= usize::from(matches!(note, Note::Reason(_)));
+            self.reason_count -= usize::from(note.reason().is_some());
             self.changed.insert(offset);
         }
     }

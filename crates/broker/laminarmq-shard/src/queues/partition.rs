@@ -33,6 +33,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             QueueInput::Mirror(request, reply) => {
                 return self.take_mirror_request(request, reply, token, out);
             }
+            QueueInput::Schedules(request, reply) => {
+                return self.take_schedule_request(request, reply, token, out);
+            }
             QueueInput::Clock(now) => {
                 self.with_share_groups(out, |groups, _, _| groups.set_time(now));
             }
@@ -121,11 +124,12 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     fn take_queue_request(
         &mut self,
-        request: QueueRequest,
+        mut request: QueueRequest,
         reply: O::QueueReply,
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
+        self.drop_details_without_space(&mut request.request);
         match self.prepare_ledger(&request, token, out) {
             Ok(Ok(Prepared::Ledger)) => {
                 if matches!(request.request, Request::Acquire(_) | Request::Wait(_)) {
@@ -150,6 +154,21 @@ impl<O: ShardTypeConfig> Partition<O> {
             }
         }
         Ok(())
+    }
+
+    /// The space that a queue keeps for finishing its jobs does not cover the details of failures.
+    fn drop_details_without_space(&self, request: &mut Request) {
+        if let Request::Acknowledge(list, _) = request
+            && list.iter().any(|given| given.detail.is_some())
+            && !self
+                .queue_resources
+                .budget
+                .has_space_for_details(&*self.space)
+        {
+            for given in list {
+                given.detail = None;
+            }
+        }
     }
 
     /// Starts, replaces or deletes the ledger of the group, if the request calls for that.
@@ -213,7 +232,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             | Request::Job(_, JobAction::Show)
             | Request::FindId(_)
             | Request::FindReplacement(_)
-            | Request::Candidates(_) => return Ok(()),
+            | Request::Details(_)
+            | Request::Candidates(..) => return Ok(()),
             // The last of the reserve is for what finishes jobs, and for the trims after that.
             Request::Acquire(_) | Request::Wait(_) => {
                 self.check_room_for_command()?;
@@ -224,7 +244,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             Request::Purge(..)
             | Request::PrepareTrim(_)
             | Request::Job(..)
-            | Request::Archive(_) => {
+            | Request::Archive(..) => {
                 self.check_not_mirror()?;
             }
             _ => {}
@@ -260,7 +280,8 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         Request::Describe => Answer::Progress(None),
         Request::Job(..) => Answer::Job(Err(JobRefusal::Unknown)),
         Request::FindId(_) | Request::FindReplacement(_) => Answer::Found(None),
-        Request::Candidates(_) => Answer::Candidates(None),
+        Request::Candidates(..) => Answer::Candidates(None),
+        Request::Details(_) => Answer::Details(Vec::new()),
         Request::Purge(..) | Request::PrepareTrim(_) => Answer::Purged(0),
         Request::List(..) | Request::Acquire(_) => Answer::Jobs(Jobs {
             runs: Vec::new(),
@@ -272,6 +293,6 @@ fn answer_without_ledger<E: LogEnv>(request: &Request) -> Answer<E> {
         | Request::Wait(_)
         | Request::Disconnect(_)
         | Request::Close(_)
-        | Request::Archive(_) => Answer::Done,
+        | Request::Archive(..) => Answer::Done,
     }
 }

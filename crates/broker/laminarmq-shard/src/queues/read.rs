@@ -96,6 +96,8 @@ pub(super) struct NewJob {
     pub(super) offset: Offset,
     pub(super) due_ms: Option<i64>,
     pub(super) key: Option<KeyHash>,
+    /// That of its record, or 0 if that was not read.
+    pub(super) timestamp: i64,
 }
 
 impl ScanRules {
@@ -120,6 +122,7 @@ impl ScanRules {
                 offset,
                 due_ms: None,
                 key: record.key.as_deref().map(key_hash),
+                timestamp: record.timestamp,
             },
             Order::None => {
                 // A malformed header is from before the topic had delays.
@@ -130,6 +133,7 @@ impl ScanRules {
                     offset,
                     due_ms,
                     key: None,
+                    timestamp: record.timestamp,
                 }
             }
         }
@@ -275,6 +279,7 @@ impl Scanned {
                 offset: Offset(offset.unsigned_abs()),
                 due_ms: None,
                 key: None,
+                timestamp: header.max_timestamp,
             }));
             return Ok(());
         }

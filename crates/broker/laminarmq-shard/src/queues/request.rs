@@ -1,7 +1,9 @@
 //! What the leader of a partition does for a share group, and its answers. The answer to a change follows its commit.
 
 use laminarmq::{LogEnv, ReadPlan};
-use laminarmq_replica::queues::{Holder, IdHash, ShareSnapshot, ShareStep};
+use laminarmq_replica::queues::{
+    Fate, Holder, IdHash, PositionChange, SchedulePosition, ShareSnapshot, ShareStep,
+};
 use laminarmq_replica::{FetchPlan, LogIndex, Offset, Term, TrimTo};
 use laminarmq_types::queues::{JobAction, JobRefusal, Outcome, Policy, Position, RemovedIds, Run};
 use std::ops::Range;
@@ -55,20 +57,50 @@ pub enum Request {
     /// Purges the jobs that this trim is about to delete, if jobs have ids. The trim also deletes the lists that say which jobs are
     /// unfinished. The answer is [`Answer::Purged`].
     PrepareTrim(TrimTo),
-    /// The answer is [`Answer::Job`], or [`Answer::Cancelled`].
+    /// The answer is [`Answer::Job`], [`Answer::Shown`] or [`Answer::Cancelled`].
     Job(Offset, JobAction),
     /// Finds the job to which a sender has given this id within the window. The answer is [`Answer::Found`].
     FindId(IdHash),
     /// Finds the committed job of this [replacing](laminarmq_types::queues::replacement) producer. The answer is [`Answer::Found`].
     FindReplacement(i64),
     /// Plans to read the next records from this offset on that may be unfinished jobs. The answer is [`Answer::Candidates`].
-    Candidates(Offset),
+    Candidates(Offset, Scope),
     /// The answer is [`Answer::Progress`].
     Describe,
     /// Returns the oldest jobs of those in memory, without taking them. The answer is [`Answer::Jobs`].
     List(Listing, Amount),
     /// Finishes failed jobs, whose dead letters are committed. The answer is [`Answer::Done`].
-    Archive(Vec<Offset>),
+    /// Their letters have the same order, from the given partition and offset on.
+    Archive(Vec<Offset>, (u32, Offset)),
+    /// Plans to read the [details](Run::detail) in these entries. The answer is [`Answer::Details`].
+    Details(Vec<LogIndex>),
+}
+
+/// The jobs among which an id is searched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    All,
+    /// Those that may have an id which [`Request::FindId`] does not find.
+    Unlisted,
+}
+
+/// What the [scheduler](super::schedules) of a queue asks of its partition. The answer follows the commit of the state.
+pub enum ScheduleRequest {
+    /// The answer is [`Answer::ScheduleKeys`].
+    Keys,
+    /// The answer is [`Answer::Schedules`], in the order of the keys.
+    Read { queue: Arc<str>, keys: Vec<IdHash> },
+    /// Makes all of the changes, or none. The answer is [`Answer::Done`].
+    Move(Vec<PositionChange>),
+}
+
+/// What a partition knows of a schedule.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ScheduleStatus {
+    /// `None`: it has had no due time yet.
+    pub position: Option<SchedulePosition>,
+    /// Whether its last job is unfinished.
+    pub is_busy: bool,
 }
 
 pub struct Acquire {
@@ -120,6 +152,8 @@ pub struct Acknowledgement {
     pub outcome: Outcome,
     /// Why the jobs are released or rejected. A queue keeps its first [`REASON_BYTES_MAX`](laminarmq_types::queues::limits::REASON_BYTES_MAX) bytes.
     pub reason: Option<Arc<str>>,
+    /// A longer account, which a queue keeps for the dead letters of these jobs.
+    pub detail: Option<Arc<str>>,
 }
 
 /// What a stale acknowledgement means for the others of its request.
@@ -154,8 +188,15 @@ pub enum Listing {
 pub enum Answer<E: LogEnv> {
     Done,
     Jobs(Jobs<E>),
-    /// The job after the action. Only [`JobAction::Show`] has a read, unless the record was deleted.
+    /// The job after the action, without a read.
     Job(Result<Jobs<E>, JobRefusal>),
+    /// The job of [`JobAction::Show`]. It has a read, unless its record was deleted.
+    Shown(Jobs<E>, Standing),
+    /// Those of the entries that the log still has.
+    Details(Vec<(LogIndex, ReadPlan<E>)>),
+    /// The schedules that have a position.
+    ScheduleKeys(Vec<IdHash>),
+    Schedules(Vec<ScheduleStatus>),
     Cancelled(Cancelled),
     /// The number of ids that the purge has kept or freed.
     Purged(u64),
@@ -169,6 +210,30 @@ pub enum Answer<E: LogEnv> {
     /// The groups that the partition knows.
     Groups(Vec<Arc<str>>),
     Mirror(Box<MirrorAnswer<E>>),
+}
+
+/// What the state of a job does not tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    Waiting {
+        /// Whether it is at or after the first record of an open transaction.
+        is_in_transaction: bool,
+        /// The oldest unfinished job with its key.
+        earlier_with_key: Option<Offset>,
+        /// The number of jobs that workers hold.
+        held: usize,
+        /// Whether the rate allows a delivery now.
+        has_credit: bool,
+        /// About this many ready jobs come first.
+        ahead: u64,
+    },
+    Held {
+        /// Milliseconds since the Unix epoch.
+        until_ms: i64,
+    },
+    Failed,
+    /// `None`: its ending is not known.
+    Finished(Option<Fate>),
 }
 
 pub struct Cancelled {
@@ -245,8 +310,12 @@ pub struct Progress {
     pub can_deliver: bool,
     /// Whether the unfinished jobs have reached [`Policy::bytes_max`].
     pub is_full: bool,
-    /// Whether the queue has recently rejected jobs with new ids.
+    /// Whether the queue rejects jobs with new ids, or has just done so.
     pub is_out_of_ids: bool,
+    /// The number of ids that it remembers.
+    pub ids: usize,
+    /// The number of ids that it could remember now.
+    pub ids_max: usize,
     /// The timestamp of the batch of the oldest unfinished job, in milliseconds since the Unix epoch.
     pub oldest_timestamp_ms: Option<i64>,
     /// For how long jobs have been ready without any delivery, as far as this leader knows.
@@ -284,6 +353,25 @@ pub struct Totals {
     pub dead_lettered: u64,
     /// They failed without a dead letter, or were trimmed while unfinished.
     pub dropped: u64,
+    pub waits: Waits,
+}
+
+/// The upper bounds of the buckets of [`Waits`], in milliseconds.
+pub const WAIT_BOUNDS_MS: [u64; 7] = [10, 100, 1000, 10_000, 60_000, 600_000, 3_600_000];
+
+/// How long jobs have waited for their first delivery, from their due time or else from their timestamp.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Waits {
+    /// The number of jobs in each bucket. The last one has no bound.
+    pub counts: [u64; WAIT_BOUNDS_MS.len() + 1],
+    pub sum_ms: u64,
+}
+
+impl Waits {
+    pub(super) fn record(&mut self, wait_ms: u64) {
+        self.counts[WAIT_BOUNDS_MS.partition_point(|bound_ms| *bound_ms < wait_ms)] += 1;
+        self.sum_ms = self.sum_ms.saturating_add(wait_ms);
+    }
 }
 
 impl Progress {

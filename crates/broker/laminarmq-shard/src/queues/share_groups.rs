@@ -6,7 +6,7 @@ use crate::queues::{
     Request, Room, Served, Step, Usage,
 };
 use crate::{Output, QueueOutput, ShardTypeConfig};
-use laminarmq_replica::queues::{Change, Update};
+use laminarmq_replica::queues::{Change, IDS_MAX, Update};
 use laminarmq_replica::{GroupId, LogIndex, Offset, ProposeError, Replica, Term};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
@@ -230,6 +230,10 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         let group = &mut self.groups[at];
         group.dispatcher.set_policy(request.policy);
         group.dispatcher.set_time(request.now);
+        if matches!(request.request, Request::Describe) {
+            let ids_max = self.charge.budget().ids_max(replica.job_ids().count());
+            group.dispatcher.ids_max = ids_max.min(IDS_MAX);
+        }
         group.dispatcher.expect(&request.request);
         if let Err(error) = group.take_up(room, replica, out).map_err(ShardError::from) {
             self.groups.remove(at).end(&error, out);
@@ -263,6 +267,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             self.limits,
             request.now,
         );
+        dispatcher.note_listed_ids(replica);
         dispatcher.complete_replacements(replica);
         self.groups.push(Group {
             name: Arc::clone(name),
@@ -306,7 +311,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         let next = self
             .groups
             .iter_mut()
-            .filter_map(|it| it.dispatcher.wake())
+            .filter_map(|it| it.dispatcher.wake(replica))
             .min();
         if let Some(next) = next.filter(|next| self.clock_at.is_none_or(|asked| *next < asked)) {
             self.clock_at = Some(next);
@@ -369,6 +374,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
         dispatched
             .chain(idle.map(|(_, ledger)| Usage::of_ledger(ledger)))
             .fold(Usage::of_ids(replica.job_ids().count()), Usage::plus)
+            .with_positions(replica.positions().len())
     }
 }
 

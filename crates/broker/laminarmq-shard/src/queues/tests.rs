@@ -1,13 +1,16 @@
 //! Share groups and queues in a partition with three replicas.
 
+mod endings;
 mod job_control;
 mod mirrored;
+mod pacing;
+mod schedules;
 
 use crate::queues::limits::HANDOVER_TICKS;
 use crate::queues::records::each_job;
 use crate::queues::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
-    Progress, QueueLimits, QueueRetention, Request, Stale, Stall, Waiter,
+    Progress, QueueLimits, QueueRetention, Request, Scope, Stale, Stall, Waiter,
 };
 use crate::test_cluster::{LONG, TestCluster};
 use crate::tests::{ONE, QUORUM};
@@ -23,6 +26,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 const LEASE: Hold = Hold::Lease(Duration::from_hours(1));
 const RELEASE: Outcome = Outcome::Release { delay_ms: None };
+const FIRST_LETTER: (u32, Offset) = (0, Offset(70));
 const NOTHING: [u64; 0] = [];
 
 struct Queue {
@@ -60,6 +64,7 @@ fn acknowledge(offsets: &[u64], outcome: Outcome) -> Request {
         offsets: Offset(*offset)..Offset(offset + 1),
         outcome,
         reason: Some("é".repeat(150).into()),
+        detail: None,
     };
     Request::Acknowledge(offsets.iter().map(of).collect(), Atomicity::AllOrNone)
 }
@@ -325,7 +330,7 @@ fn backoff_doubles_and_a_failed_job_stays_until_its_letter_is_stored() {
     assert_eq!(queue.take(LEASE, 1), NOTHING);
     assert_eq!(queue.jobs(Request::List(Listing::Failed, amount(9))), [0]);
     assert_eq!(queue.progress().start_offset, Offset(0));
-    queue.ask(Request::Archive(vec![Offset(0)]));
+    queue.ask(Request::Archive(vec![Offset(0)], FIRST_LETTER));
     assert_eq!(queue.progress().start_offset, Offset(1));
 }
 
@@ -429,7 +434,7 @@ fn key_is_blocked_until_its_job_is_finished_also_for_the_next_leader() {
     queue.end(&[0], RELEASE).unwrap();
     queue.end(&[2], Outcome::Reject).unwrap();
     assert_eq!(queue.take(LEASE, 9), NOTHING);
-    queue.ask(Request::Archive(vec![Offset(2)]));
+    queue.ask(Request::Archive(vec![Offset(2)], FIRST_LETTER));
     queue.pass(2000);
     assert_eq!(queue.take(LEASE, 9), [0, 3]);
     queue.end(&[0], Outcome::Accept).unwrap();

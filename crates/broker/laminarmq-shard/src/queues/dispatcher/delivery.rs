@@ -56,10 +56,18 @@ impl Dispatcher {
             deadline(duration.min(LEASE_MAX), self.now),
             Grace::Unused,
         );
+        if self.policy.pace.is_some() && !matches!(mode, AcquireMode::From(_)) {
+            self.pacer.record_deliveries(selection.offsets.len());
+        }
         for &offset in &selection.offsets {
+            let Tracked { job, ready_ms, .. } = self.jobs.all()[&offset];
             let Job {
                 deliveries, key, ..
-            } = self.job(offset);
+            } = job;
+            if ready_ms > 0 {
+                let wait_ms = self.now.wall_ms.saturating_sub(ready_ms).max(0);
+                self.totals.waits.record(wait_ms.unsigned_abs());
+            }
             let job = Job {
                 stage,
                 deliveries: deliveries.saturating_add(1).min(COUNTED_MAX),
@@ -151,6 +159,7 @@ impl Dispatcher {
         let mut run = Run {
             deliveries: tracked.job.deliveries,
             reason: self.notes.reason(offset).cloned(),
+            detail: self.notes.detail(offset),
             ..Run::of(offset, tracked.state())
         };
         match tracked.job.stage {

@@ -201,9 +201,10 @@ impl Dispatcher {
             Some(Note::Cancelled) => None,
             Some(Note::Expedited) => Some(NewJob {
                 due_ms: None,
+                timestamp: 0,
                 ..job
             }),
-            Some(Note::Reason(_)) | None => Some(job),
+            Some(Note::Reason(_) | Note::Detailed(..)) | None => Some(job),
         }
     }
 
@@ -230,8 +231,9 @@ impl Dispatcher {
             deliveries: 0,
             key: new.key,
         };
-        self.jobs
-            .set(new.offset, Tracked::new(job, Recorded::Nothing, self.now));
+        let mut tracked = Tracked::new(job, Recorded::Nothing, self.now);
+        tracked.ready_ms = tracked.ready_ms.max(new.timestamp);
+        self.jobs.set(new.offset, tracked);
     }
 
     /// Drops the jobs that a later read finds again as they are now.

@@ -18,18 +18,23 @@ mod removal;
 mod replacement;
 mod search;
 mod single_jobs;
+mod standing;
 
 use super::budget::{Room, Usage};
+use super::endings::EndingTable;
 use super::job_table::{JobTable, Recorded, Tracked};
 use super::limits::QueueLimits;
 use super::notes::Notes;
+use super::pacer::Pacer;
 use super::read::{Purpose, ReadDone, ReadJob, ScanRules, Source};
-use super::request::{Answer, Hold, Listing, QueueTime, Request, Totals};
+use super::request::{Acquire, Answer, Hold, Listing, QueueTime, Request, Totals};
 use super::timetables::Timetables;
 use super::waiters::Waiters;
 use crate::queues::limits::ID_SWEEP_MS;
-use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Amendment, Change, DueJob, Job, Ledger, Stage, Timetable, Update};
+use laminarmq::{LogEnv, ReadPlan};
+use laminarmq_replica::queues::{
+    Amendment, Change, DueJob, Fate, IdHash, Job, Ledger, Stage, Timetable, Update,
+};
 use laminarmq_replica::{FetchError, LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::{Policy, ids};
 pub(crate) use lookup::Step;
@@ -46,6 +51,15 @@ pub(crate) struct Dispatcher {
     jobs: JobTable,
     timetables: Timetables,
     notes: Notes,
+    endings: EndingTable,
+    /// Failed jobs with their details, which the next update stores.
+    details: Vec<(Offset, Arc<str>)>,
+    pacer: Pacer,
+    /// When this leadership began, the partition knew all ids of the jobs from this offset on.
+    ids_listed_from: Offset,
+    last_found_id: Option<IdHash>,
+    /// The number of ids that the partition could have at the last description.
+    pub(crate) ids_max: usize,
     /// The start of the log at the last intake.
     log_start: Offset,
     stored_cursor: Offset,
@@ -109,6 +123,12 @@ impl Dispatcher {
             lookup: Lookup::default(),
             replaceable: VecDeque::new(),
             notes: Notes::new(&ledger.notes),
+            endings: EndingTable::new(&ledger.endings),
+            details: Vec::new(),
+            pacer: Pacer::new(now.steady),
+            ids_listed_from: Offset(0),
+            last_found_id: None,
+            ids_max: 0,
             waiters: Waiters::default(),
             is_draining: false,
             has_new_failures: false,
@@ -126,6 +146,7 @@ impl Dispatcher {
                 .timetables
                 .add(*index, timetable.clone(), &mut dispatcher.jobs);
         }
+        dispatcher.keep_endings();
         dispatcher.grant_grace();
         dispatcher.review_failures();
         dispatcher
@@ -134,6 +155,7 @@ impl Dispatcher {
     pub(crate) fn usage(&self) -> Usage {
         Usage::of_dispatcher(self.jobs.all().len(), self.timetables.all().len())
             .with_notes(self.notes.all().len())
+            .with_endings(self.endings.all().runs.len())
     }
 
     /// Whether a worker holds a job, or waits for one.
@@ -153,8 +175,22 @@ impl Dispatcher {
         if ScanRules::of(&before) != ScanRules::of(&policy) {
             self.forget_read_ahead();
         }
+        if before.pace.is_none() != policy.pace.is_none() {
+            self.pacer = Pacer::new(self.now.steady);
+        }
         if before != policy {
+            self.keep_endings();
             self.review_failures();
+        }
+    }
+
+    /// Once a ledger has endings, it gets all further ones, whatever a node with older metadata takes for the policy.
+    fn keep_endings(&mut self) {
+        if self.policy.keeps_endings && !self.endings.all().are_kept() {
+            // Unread jobs may have been cancelled already.
+            let noted = self.notes.all().last_key_value();
+            let noted_end = noted.map_or_default(|(offset, _)| offset.next());
+            self.endings.begin(self.touched_end.max(noted_end));
         }
     }
 
@@ -166,6 +202,9 @@ impl Dispatcher {
         }
         if std::mem::replace(&mut self.now, now).wall_ms > now.wall_ms {
             self.delay_again();
+        }
+        if let Some(pace) = self.policy.pace {
+            self.pacer.set_time(pace, now.steady);
         }
         while let Some((Duration::ZERO, offset)) = self.jobs.next_timer(now) {
             match self.job(offset).stage {
@@ -200,14 +239,7 @@ impl Dispatcher {
     ) -> Result<Served<E>, FetchError> {
         use Served::{AfterCommit, Now};
         Ok(match request {
-            Request::Acquire(acquire) => {
-                // The commit also proves that this is still the leader, so a job that was accepted elsewhere does not return.
-                let is_stored = self.policy.is_queue() || acquire.hold != Hold::Lock;
-                match self.acquire(acquire, replica)? {
-                    jobs if is_stored && !jobs.runs.is_empty() => AfterCommit(Answer::Jobs(jobs)),
-                    jobs => Now(Answer::Jobs(jobs)),
-                }
-            }
+            Request::Acquire(acquire) => self.deliver(acquire, replica)?,
             Request::Wait(waiter) => {
                 self.waiters.add(waiter, 1);
                 Now(Answer::Done)
@@ -227,13 +259,17 @@ impl Dispatcher {
                 AfterCommit(Answer::Done)
             }
             Request::FindId(id) => {
+                self.last_found_id = Some(id);
                 let stored = replica.job_ids().find(id, self.id_horizon_ms());
                 Now(Answer::Found(stored.map(|stored| stored.offset)))
             }
             Request::FindReplacement(producer) => {
                 Now(Answer::Found(replica.committed_offset_of(producer)))
             }
-            Request::Candidates(from) => Now(Answer::Candidates(self.plan_search(from, replica)?)),
+            Request::Candidates(from, scope) => {
+                Now(Answer::Candidates(self.plan_search(from, scope, replica)?))
+            }
+            Request::Details(entries) => Now(Answer::Details(plan_details(entries, replica))),
             Request::Purge(..) | Request::PrepareTrim(_) | Request::Job(..) => {
                 unreachable!("these are served in steps")
             }
@@ -248,13 +284,26 @@ impl Dispatcher {
             Request::List(Listing::Failed, amount) => {
                 AfterCommit(Answer::Jobs(self.list_failed(amount, replica)?))
             }
-            Request::Archive(offsets) => {
-                self.archive(&offsets);
+            Request::Archive(offsets, first_letter) => {
+                self.archive(&offsets, first_letter);
                 AfterCommit(Answer::Done)
             }
             // The group has started before, but that may not be committed yet.
             Request::Start(_) => AfterCommit(Answer::Done),
             Request::Reset(_) | Request::Delete => unreachable!("these replace the dispatcher"),
+        })
+    }
+
+    fn deliver<E: LogEnv>(
+        &mut self,
+        acquire: Acquire,
+        replica: &Replica<E>,
+    ) -> Result<Served<E>, FetchError> {
+        // The commit also proves that this is still the leader, so a job that was accepted elsewhere does not return.
+        let is_stored = self.policy.is_queue() || acquire.hold != Hold::Lock;
+        Ok(match self.acquire(acquire, replica)? {
+            jobs if is_stored && !jobs.runs.is_empty() => Served::AfterCommit(Answer::Jobs(jobs)),
+            jobs => Served::Now(Answer::Jobs(jobs)),
         })
     }
 
@@ -282,6 +331,7 @@ impl Dispatcher {
     /// Does the work that can wait for the periodic description of the group.
     fn tidy(&mut self) {
         self.waiters.prune();
+        self.endings.expire(self.id_horizon_ms());
         // Markers and aborted records get no outcome, and would hold back trims.
         self.needs_update |= self.next_job_from(self.stored_cursor) > self.stored_cursor;
         self.end_demand_if_idle();
@@ -311,7 +361,8 @@ impl Dispatcher {
     }
 
     /// Wakes workers for the jobs that are available. Returns the steady time at which [`Self::set_time`] has an effect.
-    pub(crate) fn wake(&mut self) -> Option<Duration> {
+    pub(crate) fn wake<E: LogEnv>(&mut self, replica: &Replica<E>) -> Option<Duration> {
+        self.pacer.record_commits(|index| replica.is_visible(index));
         let again = self.waiters.wake(self.available(), self.now.steady);
         let job = self.jobs.next_timer(self.now).map(|(left, _)| left);
         // A timetable that is due already waits for a read or for workers, not for the time.
@@ -320,11 +371,20 @@ impl Dispatcher {
             .first()
             .map(|(due_ms, _)| self.now.until(due_ms))
             .filter(|left| !left.is_zero());
+        let pause = self.policy.end_of_pause(self.now.wall_ms);
         let timers = job
             .into_iter()
             .chain(timetable)
+            .chain(pause.map(|end_ms| self.now.until(end_ms)))
             .map(|left| self.now.steady.saturating_add(left));
-        timers.chain(again).chain(self.intake.retry_at).min()
+        let timers = timers.chain(again).chain(self.credit_timer());
+        timers.chain(self.intake.retry_at).min()
+    }
+
+    fn credit_timer(&self) -> Option<Duration> {
+        let pace = self.policy.pace?;
+        let is_needed = !self.waiters.is_empty() && !self.jobs.deliverable().is_empty();
+        self.pacer.timer(pace, self.now.steady, is_needed)
     }
 
     /// Whether jobs have begun to wait for their dead letters since the last call.
@@ -346,6 +406,7 @@ impl Dispatcher {
             || !self.changed.is_empty()
             || self.timetables.has_changes()
             || self.notes.has_changes()
+            || self.endings.has_changes()
         {
             self.propose(Vec::new(), replica)?;
         }
@@ -357,6 +418,7 @@ impl Dispatcher {
         scheduled: Vec<DueJob>,
         replica: &mut Replica<E>,
     ) -> Result<(), ProposeError> {
+        self.propose_details(replica)?;
         self.touched_end = self.next_job_from(self.touched_end);
         let mut changed = std::mem::take(&mut self.changed);
         changed.retain(|offset| *offset < self.stored_cursor);
@@ -371,16 +433,32 @@ impl Dispatcher {
             jobs: changed.into_iter().map(stored).collect(),
             timetables: self.timetables.take_changes(),
             notes: self.notes.take_changes(),
+            endings: self.endings.take_changes(),
             scheduled,
         };
         self.updated = replica.propose_outcomes(&Update {
             group: Arc::clone(&self.group),
             change: Change::Amend(amendment),
         })?;
+        self.pacer.record_proposal(self.updated);
         self.stored_cursor = self.touched_end;
         self.needs_update = false;
         if let Some(timetable) = new_timetable {
             self.timetables.add(self.updated, timetable, &mut self.jobs);
+        }
+        Ok(())
+    }
+
+    /// Each detail has an entry of its own, so that the ledger stays small however many jobs fail at once.
+    fn propose_details<E: LogEnv>(&mut self, replica: &mut Replica<E>) -> Result<(), ProposeError> {
+        for (offset, detail) in std::mem::take(&mut self.details) {
+            if self.jobs.failed().contains(&offset) && self.notes.has_room_for_detail(offset) {
+                let entry = replica.propose_outcomes(&Update {
+                    group: Arc::default(),
+                    change: Change::Detail(detail),
+                })?;
+                self.notes.set_detail(offset, entry);
+            }
         }
         Ok(())
     }
@@ -392,11 +470,20 @@ impl Dispatcher {
 
     /// The number of jobs that workers can take now.
     fn available(&self) -> usize {
-        if self.is_draining || self.policy.is_paused {
+        if self.is_draining || self.is_paused() {
             return 0;
         }
         let may_hold = self.policy.held_max.saturating_sub(self.jobs.held().len());
-        self.jobs.deliverable().len().min(may_hold)
+        (self.jobs.deliverable().len()).min(may_hold.min(self.credit()))
+    }
+
+    fn is_paused(&self) -> bool {
+        self.policy.is_paused_at(self.now.wall_ms)
+    }
+
+    /// The number of deliveries that the rate allows now.
+    fn credit(&self) -> usize {
+        (self.policy.pace).map_or(usize::MAX, |pace| self.pacer.credit(pace, self.now.steady))
     }
 
     fn job(&self, offset: Offset) -> Job {
@@ -427,4 +514,22 @@ impl Dispatcher {
         self.notes.remove(offset);
         self.record(offset);
     }
+
+    fn finish(&mut self, offset: Offset, fate: Fate) {
+        self.remove(offset);
+        self.note_ending(offset, fate);
+    }
+
+    fn note_ending(&mut self, offset: Offset, fate: Fate) {
+        (self.endings).record(offset..offset.next(), fate, self.now.wall_ms);
+    }
+}
+
+/// A detail that cannot be read must not keep its job from the dead letters.
+fn plan_details<E: LogEnv>(
+    entries: Vec<LogIndex>,
+    replica: &Replica<E>,
+) -> Vec<(LogIndex, ReadPlan<E>)> {
+    let plan = |index| Some((index, replica.plan_outcomes(index).ok()??));
+    entries.into_iter().filter_map(plan).collect()
 }

@@ -5,7 +5,8 @@ use crate::queues::job_table::{Recorded, Tracked, deadline};
 use crate::queues::notes::RETRY_REASONS_MAX;
 use crate::queues::request::{Acknowledgement, Atomicity, Stale};
 use laminarmq_replica::Offset;
-use laminarmq_replica::queues::{Failure, Grace, Holder, Job, REASONS_MAX, Stage};
+use laminarmq_replica::queues::{Failure, Fate, Grace, Holder, Job, REASONS_MAX, Stage};
+use laminarmq_types::queues::detail::abridge;
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{OnFailure, Outcome};
 use std::time::Duration;
@@ -76,7 +77,7 @@ impl Dispatcher {
             holder,
             offsets,
             outcome,
-            reason,
+            ..
         } = acknowledgement;
         let jobs = self
             .jobs
@@ -91,12 +92,12 @@ impl Dispatcher {
             match *outcome {
                 Outcome::Accept => {
                     self.totals.accepted += 1;
-                    self.remove(offset);
+                    self.finish(offset, Fate::Accepted);
                 }
                 Outcome::Release { delay_ms } => {
                     self.totals.released += 1;
                     self.release(offset, delay_ms.map(Duration::from_millis));
-                    self.note_reason(offset, reason.as_deref());
+                    self.note_failure(offset, acknowledgement);
                 }
                 Outcome::Postpone { delay_ms } => {
                     self.take_back(offset);
@@ -105,7 +106,7 @@ impl Dispatcher {
                 Outcome::Reject => {
                     self.totals.rejected += 1;
                     self.fail(offset, Failure::Rejected);
-                    self.note_reason(offset, reason.as_deref());
+                    self.note_failure(offset, acknowledgement);
                 }
                 Outcome::Extend { lease_ms } => self.extend(
                     offset,
@@ -115,6 +116,17 @@ impl Dispatcher {
                 Outcome::Gap => self.remove(offset),
                 Outcome::Undelivered => self.take_back(offset),
             }
+        }
+    }
+
+    /// Only a dead letter has a detail, so a job that is retried keeps none.
+    fn note_failure(&mut self, offset: Offset, acknowledgement: &Acknowledgement) {
+        self.note_reason(offset, acknowledgement.reason.as_deref());
+        if let Some(detail) = &acknowledgement.detail
+            && self.policy.keeps_endings
+            && self.jobs.failed().contains(&offset)
+        {
+            self.details.push((offset, abridge(detail).into()));
         }
     }
 
@@ -237,6 +249,7 @@ impl Dispatcher {
         match self.policy.on_failure {
             OnFailure::Drop => {
                 self.totals.dropped += 1;
+                self.endings.lose_track_before(offset.next());
                 self.remove(offset);
             }
             OnFailure::DeadLetter => {
@@ -268,11 +281,12 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn archive(&mut self, offsets: &[Offset]) {
-        for offset in offsets {
+    pub(super) fn archive(&mut self, offsets: &[Offset], (partition, letter): (u32, Offset)) {
+        let first = Fate::Dead { partition, letter };
+        for (index, offset) in (0..).zip(offsets) {
             if self.jobs.failed().contains(offset) {
                 self.totals.dead_lettered += 1;
-                self.remove(*offset);
+                self.finish(*offset, first.later_by(index));
             }
         }
     }

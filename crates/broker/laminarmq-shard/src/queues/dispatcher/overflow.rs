@@ -113,6 +113,7 @@ impl Dispatcher {
                 offset,
                 due_ms: None,
                 key: Some(key),
+                timestamp: 0,
             });
             self.record(offset);
         }
@@ -135,6 +136,7 @@ impl Dispatcher {
                     offset,
                     due_ms: Some(due_ms),
                     key: None,
+                    timestamp: 0,
                 });
                 self.record(offset);
             } else {

@@ -2,11 +2,13 @@
 
 use super::Dispatcher;
 use crate::queues::backlog;
-use crate::queues::limits::ID_REJECTION_REPORT_MS;
+use crate::queues::limits::{ID_MARGIN_PARTS, ID_REJECTION_REPORT_MS};
 use crate::queues::request::{Progress, Totals};
 use laminarmq::LogEnv;
+use laminarmq_replica::queues::IdRejection;
 use laminarmq_replica::{Offset, Replica};
 use laminarmq_types::queues::Kind;
+use laminarmq_types::time::millis;
 
 impl Dispatcher {
     /// All records before this one are finished.
@@ -35,7 +37,9 @@ impl Dispatcher {
         };
         let overdue = self.timetables.due_count(self.now.wall_ms);
         let has_nothing_to_deliver = jobs.deliverable().is_empty();
-        if has_nothing_to_deliver && (unread == 0 || self.intake.stall.is_some()) {
+        let needs_no_worker = self.is_paused() || self.credit() == 0;
+        if needs_no_worker || has_nothing_to_deliver && (unread == 0 || self.intake.stall.is_some())
+        {
             self.served_at = self.now.steady;
         }
         Progress {
@@ -50,16 +54,14 @@ impl Dispatcher {
                 || !self
                     .timetables
                     .are_counts_exact(self.now.wall_ms, self.log_start),
-            is_paused: self.policy.is_paused,
-            can_deliver: !has_nothing_to_deliver && !self.policy.is_paused
-                || self.intake.is_reading,
+            is_paused: self.is_paused(),
+            can_deliver: !has_nothing_to_deliver && !self.is_paused() || self.intake.is_reading,
             is_full: self.policy.bytes_max.is_some_and(|max| {
                 backlog::bytes(replica.ledgers().get(&self.group), replica, max) >= max.max(1)
             }),
-            is_out_of_ids: self.policy.is_queue()
-                && replica.ids_rejected_ms().is_some_and(|rejected_ms| {
-                    rejected_ms.abs_diff(self.now.wall_ms) < ID_REJECTION_REPORT_MS
-                }),
+            is_out_of_ids: self.is_out_of_ids(replica),
+            ids: replica.job_ids().count(),
+            ids_max: self.ids_max,
             oldest_timestamp_ms: (start_offset < replica.high_watermark())
                 .then(|| replica.timestamp_at(start_offset))
                 .flatten(),
@@ -72,5 +74,21 @@ impl Dispatcher {
                 self.totals
             },
         }
+    }
+
+    /// After a rejection, it stays so until there is clearly more space, however rarely the sender tries again.
+    fn is_out_of_ids<E: LogEnv>(&self, replica: &Replica<E>) -> bool {
+        if !self.policy.is_queue() || replica.is_mirror() {
+            return false;
+        }
+        let free = self.ids_max.saturating_sub(replica.job_ids().count());
+        let margin = self.ids_max / ID_MARGIN_PARTS;
+        let is_rejecting = |rejection: IdRejection| {
+            let age_ms = rejection.at_ms.abs_diff(self.now.wall_ms);
+            age_ms < ID_REJECTION_REPORT_MS
+                || age_ms < millis(self.policy.id_window) && free <= rejection.free + margin
+        };
+        // A new leader knows of no rejection.
+        free <= margin || replica.id_rejection().is_some_and(is_rejecting)
     }
 }

@@ -5,13 +5,13 @@
 use super::{Dispatcher, Served, Step};
 use crate::queues::request::Answer;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Removal, RemovalCause, StoredId};
+use laminarmq_replica::queues::{Fate, IdHash, Removal, RemovalCause, StoredId};
 use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica, TrimTo};
 use laminarmq_types::queues::RemovedIds;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-pub(super) fn removal(cause: RemovalCause, ids: RemovedIds) -> Removal {
+fn removal(cause: RemovalCause, ids: RemovedIds) -> Removal {
     Removal {
         frees_id: ids == RemovedIds::Free,
         cause,
@@ -46,6 +46,9 @@ impl Dispatcher {
             let removed = jobs.extract_if(.., |job| job.offset < end);
             let removed = BTreeSet::from_iter(removed.map(|job| job.offset));
             self.lookup.job_count += removed.len() as u64;
+            for offset in &removed {
+                self.note_ending(*offset, Fate::Cancelled);
+            }
             let is_removed = |stored: &StoredId| removed.contains(&stored.offset);
             self.lookup.id_count += self
                 .note_removal(removal, replica, is_removed)
@@ -74,7 +77,7 @@ impl Dispatcher {
     }
 
     /// Returns the number of the selected ids that have not expired.
-    pub(super) fn note_removal<E: LogEnv>(
+    fn note_removal<E: LogEnv>(
         &self,
         removal: Removal,
         replica: &mut Replica<E>,
@@ -83,7 +86,29 @@ impl Dispatcher {
         if !self.policy.is_queue() {
             return Ok(0);
         }
-        replica.propose_removal(removal, self.id_horizon_ms(), is_removed)
+        replica.propose_removal(removal, self.id_horizon_ms(), None, is_removed)
+    }
+
+    /// The same for one job. If it was just found by its id, the other ids are not searched.
+    pub(super) fn note_cancellation<E: LogEnv>(
+        &self,
+        job: Offset,
+        ids: RemovedIds,
+        was_unfinished: bool,
+        replica: &mut Replica<E>,
+    ) -> Result<u64, ProposeError> {
+        if !self.policy.is_queue() {
+            return Ok(0);
+        }
+        let names_job = |id: &IdHash| {
+            (replica.job_ids().find(*id, i64::MIN)).is_some_and(|stored| stored.offset == job)
+        };
+        let only = self.last_found_id.filter(names_job);
+        let removal = removal(RemovalCause::Cancelled, ids);
+        replica.propose_removal(removal, self.id_horizon_ms(), only, |stored| {
+            let may_be_freed = ids == RemovedIds::Free && stored.removal.is_some();
+            stored.offset == job && (was_unfinished || may_be_freed)
+        })
     }
 
     fn timetable_with_jobs_before(&self, end: Offset) -> Option<LogIndex> {
@@ -101,6 +126,9 @@ impl Dispatcher {
             self.note_trimmed(start, replica)?;
             self.log_start = start;
             self.totals.dropped += self.remove_before(start, start);
+            if self.timetable_with_jobs_before(start).is_some() {
+                self.endings.lose_track_before(start);
+            }
         }
         Ok(())
     }
@@ -153,11 +181,12 @@ impl Dispatcher {
     /// Returns the number of removed jobs, in which each unread offset counts. Timetables with jobs from `listed_end` on stay.
     fn remove_before(&mut self, end: Offset, listed_end: Offset) -> u64 {
         let mut count = end.get().saturating_sub(self.cursor.get());
+        (self.endings).record(self.cursor..end, Fate::Cancelled, self.now.wall_ms);
         self.skip_to(end);
         self.touched_end = self.touched_end.max(end);
         self.needs_update |= self.stored_cursor < end;
         for offset in self.jobs.offsets(..end).collect::<Vec<_>>() {
-            self.remove(offset);
+            self.finish(offset, Fate::Cancelled);
             count += 1;
         }
         let timetables = self.timetables.all().iter();
@@ -165,7 +194,9 @@ impl Dispatcher {
             (timetable.offsets.end <= listed_end).then_some(*index)
         });
         for index in emptied.collect::<Vec<_>>() {
-            count += u64::from(self.timetables.remove(index, &mut self.jobs).remaining);
+            let timetable = self.timetables.remove(index, &mut self.jobs);
+            self.endings.lose_track_before(timetable.offsets.end);
+            count += u64::from(timetable.remaining);
         }
         count
     }

@@ -7,7 +7,7 @@
 use super::Dispatcher;
 use crate::queues::limits::PREPARED_REPLACEMENTS_MAX;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::Note;
+use laminarmq_replica::queues::{Fate, Note};
 use laminarmq_replica::{Offset, Replica};
 use laminarmq_types::queues::JobState;
 use laminarmq_types::queues::replacement::replaced_job;
@@ -36,9 +36,12 @@ impl Dispatcher {
     /// Has no effect on a job that is finished.
     pub(crate) fn finish_replaced(&mut self, offset: Offset) {
         if self.jobs.all().contains_key(&offset) {
-            self.remove(offset);
-        } else if offset >= self.cursor && !self.is_cancelled(offset) {
-            self.notes.mark_unread(offset, Note::Cancelled);
+            self.finish(offset, Fate::Cancelled);
+        } else if offset >= self.cursor
+            && !self.is_cancelled(offset)
+            && self.notes.mark_unread(offset, Note::Cancelled)
+        {
+            self.note_ending(offset, Fate::Cancelled);
         }
     }
 

@@ -1,12 +1,11 @@
 //! Shows one job, cancels it, lets it run now or prepares its replacement, wherever it waits.
 
-use super::removal::removal;
 use super::{Dispatcher, Served, Step};
 use crate::queues::budget::Room;
 use crate::queues::read::NewJob;
 use crate::queues::request::{Answer, Cancelled, Jobs};
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{DueJob, Note, RemovalCause, Stage, Timetable};
+use laminarmq_replica::queues::{DueJob, Fate, KeyHash, Note, Stage, Timetable};
 use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica};
 use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Order, RemovedIds, Run};
 
@@ -43,8 +42,9 @@ impl Dispatcher {
         };
         let run = self.run_at(offset, &place, replica);
         if action == JobAction::Show {
+            let standing = self.standing(&run, self.key_at(offset, &place), replica);
             let shown = self.with_record(run, replica)?;
-            return Ok(Served::Now(Answer::Job(Ok(shown))));
+            return Ok(Served::Now(Answer::Shown(shown, standing)));
         }
         let answer = match (run.state, action.removed_ids()) {
             (JobState::Held, _) => Answer::Job(Err(JobRefusal::Held)),
@@ -124,6 +124,15 @@ impl Dispatcher {
         found.map(|(index, _)| *index)
     }
 
+    fn key_at(&self, offset: Offset, place: &Place) -> Option<KeyHash> {
+        match place {
+            Place::Memory => self.job(offset).key,
+            Place::Timetable { index, .. } => self.timetables.all()[index].key(),
+            Place::Unread(job) => job.key,
+            Place::Finished => None,
+        }
+    }
+
     fn run_at<E: LogEnv>(&self, offset: Offset, place: &Place, replica: &Replica<E>) -> Run {
         let due_ms = match place {
             Place::Memory => return self.run_of(offset),
@@ -159,11 +168,11 @@ impl Dispatcher {
         }
         let was_unfinished = run.state != JobState::Finished;
         let id_count = self
-            .note_removal(removal(RemovalCause::Cancelled, ids), replica, |stored| {
-                let may_be_freed = ids == RemovedIds::Free && stored.removal.is_some();
-                stored.offset == offset && (was_unfinished || may_be_freed)
-            })
+            .note_cancellation(offset, ids, was_unfinished, replica)
             .map_err(Step::Lost)?;
+        if was_unfinished {
+            self.note_ending(offset, Fate::Cancelled);
+        }
         match place {
             Place::Memory => self.remove(offset),
             Place::Timetable { index, others, .. } => {
@@ -204,6 +213,7 @@ impl Dispatcher {
                     offset,
                     due_ms: None,
                     key: None,
+                    timestamp: 0,
                 });
                 self.record(offset);
                 self.rewrite_timetable(index, others, replica)?;
@@ -240,6 +250,7 @@ impl Dispatcher {
                     offset,
                     due_ms: Some(job.due_ms),
                     key: None,
+                    timestamp: 0,
                 });
                 self.record(offset);
                 self.rewrite_timetable(index, others, replica)?;

@@ -6,9 +6,10 @@ use laminarmq_types::queues::replacement::producer_for_job;
 use laminarmq_types::queues::{JobAction, JobRefusal, JobState, Run, ids};
 
 impl Queue {
-    fn act(&mut self, offset: u64, action: JobAction) -> Result<Run, JobRefusal> {
+    pub(super) fn act(&mut self, offset: u64, action: JobAction) -> Result<Run, JobRefusal> {
         match self.ask(Request::Job(Offset(offset), action)) {
             Answer::Job(result) => result.map(|mut jobs| jobs.runs.remove(0)),
+            Answer::Shown(mut jobs, _) => Ok(jobs.runs.remove(0)),
             Answer::Cancelled(cancelled) => Ok(cancelled.job),
             _ => panic!("no job"),
         }
@@ -24,7 +25,10 @@ impl Queue {
         self.send([(None, None)])
     }
 
-    fn send_ids(&mut self, ids: impl IntoIterator<Item = usize>) -> Result<u64, ShardError> {
+    pub(super) fn send_ids(
+        &mut self,
+        ids: impl IntoIterator<Item = usize>,
+    ) -> Result<u64, ShardError> {
         self.send_due_ids(ids, None)
     }
 
@@ -47,7 +51,7 @@ impl Queue {
 
     /// Jobs up to 5000 are delayed: the first ones in memory, and most in a timetable. Then come 200 ready jobs, and 10 delayed
     /// ones that are unread.
-    fn with_jobs_everywhere() -> Self {
+    pub(super) fn with_jobs_everywhere() -> Self {
         let mut queue = Self::with(Policy::QUEUE, 0);
         for (count, due_ms) in [(5000, Some(60_000)), (200, None), (10, Some(60_000))] {
             queue.send(vec![(None, due_ms); count]).unwrap();
@@ -253,7 +257,7 @@ fn search_skips_the_finished_jobs_between_unfinished_ones() {
         queue.send(vec![(None, due_ms); count]).unwrap();
     }
     queue.work_off(Outcome::Accept);
-    let mut candidates = |from| match queue.ask(Request::Candidates(Offset(from))) {
+    let mut candidates = |from| match queue.ask(Request::Candidates(Offset(from), Scope::All)) {
         Answer::Candidates(next) => next.map(|next| {
             (
                 next.offsets.start.get(),
@@ -314,4 +318,51 @@ fn busy_key_stops_no_other_and_keeps_its_order() {
         assert_eq!(queue.take(LEASE, 9), [offset]);
         queue.end(&[offset], Outcome::Accept).unwrap();
     }
+}
+
+#[test]
+fn search_beside_the_window_reads_only_jobs_whose_ids_it_may_lack() {
+    let mut queue = Queue::with(Policy::QUEUE, 0);
+    let unlisted_end =
+        |queue: &mut Queue| match queue.ask(Request::Candidates(Offset(0), Scope::Unlisted)) {
+            Answer::Candidates(next) => next.map(|next| next.offsets.end.get()),
+            _ => panic!("no candidates"),
+        };
+    queue.progress();
+    queue.send(vec![(None, None); 10]).unwrap();
+    queue.send_ids(0..10).unwrap();
+    assert_eq!(unlisted_end(&mut queue), None);
+    queue.pass(600_000);
+    queue.send_ids(0..10).unwrap();
+    assert_eq!(unlisted_end(&mut queue), Some(20));
+    let copied = vec![(0, IdHash::of_unclaimed())];
+    queue.ids = ids::claim(
+        BatchIds::Returning,
+        copied,
+        queue.now.wall_ms,
+        queue.policy.id_window,
+    );
+    queue.send([(None, None)]).unwrap();
+    queue.send_ids(10..20).unwrap();
+    assert_eq!(unlisted_end(&mut queue), Some(31));
+    queue.fail_over();
+    assert_eq!(unlisted_end(&mut queue), Some(31));
+}
+
+#[test]
+fn queue_stays_out_of_ids_between_rejections() {
+    let mut queue = Queue::with(
+        Policy {
+            id_window: Duration::from_hours(1),
+            ..Policy::QUEUE
+        },
+        0,
+    );
+    queue.send_ids(0..IDS_MAX / 2 + 1).unwrap();
+    assert!(!queue.progress().is_out_of_ids);
+    queue.send_ids(IDS_MAX..IDS_MAX + IDS_MAX / 2).unwrap_err();
+    queue.pass(1_800_000);
+    assert!(queue.progress().is_out_of_ids);
+    queue.pass(1_900_000);
+    assert!(!queue.progress().is_out_of_ids);
 }

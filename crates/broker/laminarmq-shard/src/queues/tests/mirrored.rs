@@ -199,7 +199,7 @@ fn dispatcher_of_a_mirror_writes_nothing_and_loses_no_job() {
             acquire(LEASE, 1),
             Request::Purge(Offset(9), RemovedIds::Keep),
             Request::Job(Offset(9), JobAction::Cancel),
-            Request::Archive(vec![Offset(DELAYED + 2)]),
+            Request::Archive(vec![Offset(DELAYED + 2)], FIRST_LETTER),
         ] {
             assert_eq!(
                 mirror.try_ask(request).unwrap().err(),
