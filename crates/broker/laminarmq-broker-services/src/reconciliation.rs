@@ -4,9 +4,11 @@
 //! - Groups are lowered to the ends of the partitions that only this node has. Other partitions have the log of a majority.
 //! - In a restore of the whole cluster, each node asks every transaction coordinator to fence its producers. One whose own node has
 //!   finished that step knows that it is done.
+//! - Each node of such a restore also pauses the schedules.
 //! - A node that rejoins a running cluster names its own partitions instead, and only their transactions are aborted.
 
 use super::context::NodeContext;
+use crate::queues::schedules;
 use bytes::{BufMut, Bytes};
 use futures_util::future::join_all;
 use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
@@ -37,6 +39,7 @@ const _: () = assert!(12 + PARTITIONS_MAX * 28 <= PEER_CALL_BYTES_MAX);
 pub async fn reconcile(node: &NodeContext) {
     let is_whole = node.reconciliation.is_pending(RestoreStep::FenceProducers);
     if is_whole {
+        schedules::pause_after_restore(node).await;
         reconcile_coordinators(node, TRANSACTIONS_TOPIC, EndOffsets::new()).await;
         node.reconciliation
             .has_fenced

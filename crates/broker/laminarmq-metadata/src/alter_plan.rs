@@ -122,6 +122,11 @@ pub enum GrowError {
     )]
     Partitioned,
     #[error(
+        "the queue has a rate, which needs one partition, because the leaders of partitions do not coordinate; first lift it with \
+         `laminarmq queue alter --rate 0`"
+    )]
+    Rate,
+    #[error(
         "the limit of held jobs of the queue is {held_max}, and each of {wanted} partitions would need at least one; \
          first raise that limit with `laminarmq queue alter --max-held`"
     )]
@@ -175,6 +180,7 @@ pub fn plan_alter(
     RetentionOrigin::store(origin, &mut pairs, state.level());
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     settings.check_queue_name(&topic.name)?;
+    settings.check_pacing(&pairs, topic.partitions.len(), state.level())?;
     // The end of an inherited compaction starts the deletion of old records, so it must be requested.
     if !pairs.contains_key("cleanup.policy") && !topic.settings.contains_key("cleanup.policy") {
         settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
@@ -233,6 +239,9 @@ pub fn plan_grow(
     {
         if queue.order == Order::Key {
             return Err(GrowError::Ordered);
+        }
+        if queue.rate.is_limit() {
+            return Err(GrowError::Rate);
         }
         let held_max = queue.held_max;
         if queue.is_declared && (1..wanted).contains(&held_max) {

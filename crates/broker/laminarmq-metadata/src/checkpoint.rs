@@ -8,11 +8,12 @@ use super::partition::{TopicPartition, VOTING_LEVEL};
 use super::security::{SECURITY_LEVEL, SecurityState};
 use super::state::{ClientAddress, MetadataState, Replacement, Topic};
 use crate::host::{CheckpointMode, CheckpointPart, StateMachine};
+use crate::queues::schedules::Schedules;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, ReplicaId};
-use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::Incarnations;
 use laminarmq_types::limits::COMMAND_BYTES_MAX;
 use std::sync::Arc;
@@ -91,7 +92,10 @@ impl StateMachine for MetadataState {
 
     fn checkpoint_bytes(&self) -> u64 {
         let security = self.security.acls.count() * 64 + self.security.users.iter().len() * 300;
-        (self.partitions() * PARTITION_BYTES + self.deleted.len() * 24 + security) as u64
+        (self.partitions() * PARTITION_BYTES
+            + self.deleted.len() * 24
+            + security
+            + self.schedules.checkpoint_bytes()) as u64
     }
 
     fn checkpoint_begin(id: u64) -> Vec<u8> {
@@ -167,6 +171,7 @@ pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
     out.registry(&state.registry);
     state.security.encode(&mut out);
     backup::codec::encode_claims(&state.backup, &mut out);
+    state.schedules.encode(&mut out);
     out.0
 }
 
@@ -253,6 +258,9 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
     }
     if level >= BACKUP_LEVEL {
         state.backup = backup::codec::decode_claims(&mut input)?;
+    }
+    if level.has(Feature::Schedules) {
+        state.schedules = Schedules::decode(&mut input)?;
     }
     match input.0.len() {
         0 => Ok(state),

@@ -15,6 +15,7 @@ use super::codec::{
     ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
 };
 use super::security::SecurityCommand;
+use crate::queues::schedules::ScheduleCommand;
 use crate::topics::Resource;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
@@ -39,6 +40,7 @@ const SECURITY: u8 = 18;
 const ALLOCATE_PRODUCER_IDS_FROM: u8 = 19;
 const BACKUP: u8 = 20;
 const SWAP_TOPIC_CONFIGS: u8 = 21;
+const SCHEDULE: u8 = 22;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,6 +96,8 @@ pub enum Command {
     Security(SecurityCommand),
     /// Begins a history of backups, or claims a point in it.
     Backup(BackupCommand),
+    /// Creates, changes or deletes a schedule of a queue.
+    Schedule(ScheduleCommand),
     /// Finalizes a feature level.
     FinalizeLevel { level: u16 },
     /// Replaces the dynamic configs of a resource.
@@ -166,9 +170,8 @@ impl Command {
                 out.kind(DELETE_TOPIC).id(topic_id);
             }
             Command::AllocateProducerIds { node, count } => {
-                out.0.push(ALLOCATE_PRODUCER_IDS);
-                out.u32(*node);
-                out.0.extend_from_slice(&count.to_le_bytes());
+                out.kind(ALLOCATE_PRODUCER_IDS).u32(*node);
+                out.u64(*count);
             }
             Command::AllocateProducerIdsFrom { floor, count } => {
                 out.kind(ALLOCATE_PRODUCER_IDS_FROM).u64(*floor);
@@ -220,6 +223,7 @@ impl Command {
             }
             Command::Backup(command) => backup::codec::encode_command(command, out.kind(BACKUP)),
             Command::Security(command) => command.encode(out.kind(SECURITY)),
+            Command::Schedule(command) => command.encode(out.kind(SCHEDULE)),
             Command::FinalizeLevel { level } => {
                 out.0.push(FINALIZE_LEVEL);
                 out.0.extend_from_slice(&level.to_le_bytes());
@@ -295,6 +299,7 @@ impl Command {
             },
             BACKUP => Command::Backup(backup::codec::decode_command(input)?),
             SECURITY => Command::Security(SecurityCommand::decode(input)?),
+            SCHEDULE => Command::Schedule(ScheduleCommand::decode(input)?),
             NODES => Command::Nodes(input.node_command()?),
             MOVES => Command::Moves(input.list(Decoder::move_command)?),
             FINALIZE_LEVEL => Command::FinalizeLevel {

@@ -199,6 +199,7 @@ pub fn plan_create(
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
+    settings.check_pacing(&pairs, replicas.len(), state.level())?;
     if !requested.internal {
         replication_origin.store(&mut pairs, state.level());
     }

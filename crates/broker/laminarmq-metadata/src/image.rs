@@ -6,6 +6,7 @@
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{SecurityState, TopicPartition};
 use crate::access::AclIndex;
+use crate::queues::schedules::Schedules;
 use crate::topics::{
     DeadLetterRoute, Described, DynamicConfigs, Resource, ShareConfigs, ShareSettings,
     TopicDefaults, TopicSettings, describe_group,
@@ -29,6 +30,7 @@ pub struct Image {
     /// Always that of `security.acls`.
     acl_index: Arc<AclIndex>,
     backup: BackupClaims,
+    schedules: Schedules,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
     configs: Arc<ResourceConfigs>,
@@ -103,6 +105,16 @@ impl Image {
         self.backup = state.backup().clone();
     }
 
+    pub fn schedules(&self) -> &Schedules {
+        &self.schedules
+    }
+
+    /// Also takes the users and the ACLs, so that the image has no schedule without the right of its author.
+    pub fn set_schedules(&mut self, state: &MetadataState) {
+        self.set_security(state);
+        self.schedules = state.schedules().clone();
+    }
+
     /// The finalized feature level. It determines what may be written.
     pub fn level(&self) -> FeatureLevel {
         self.level
@@ -156,6 +168,8 @@ impl Image {
         let mut policy = self.share_configs(Some(topic), group).policy();
         if policy.kind == Kind::Queue {
             policy.takes_late_outcomes = self.level().has(Feature::LateOutcomes);
+            policy.keeps_endings = self.level().has(Feature::JobEndings);
+            policy.pace = topic.settings.queue.pace(topic.topic.partitions.len());
             policy.bytes_max = topic.settings.retention.bytes;
             if let held_max @ 1.. = topic.settings.queue.held_max {
                 let share = held_max / topic.topic.partitions.len().max(1);
@@ -206,6 +220,7 @@ impl Image {
     pub fn remove(&mut self, id: Uuid) {
         if let Some(name) = self.names.remove(&id) {
             self.topics.remove(&name);
+            self.schedules.remove_topic(id);
         }
     }
 }

@@ -33,6 +33,8 @@ pub enum LocalChange {
     Security,
     /// Publish the claims of restore points.
     Backup,
+    /// Publish the schedules.
+    Schedules,
 }
 
 /// Returns the steps for these results of commands, in order.
@@ -56,7 +58,9 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::ResourceAltered => LocalChange::DynamicConfigs,
             Applied::Backup => LocalChange::Backup,
             Applied::Security(Ok(())) => LocalChange::Security,
+            Applied::Schedule(Ok(())) => LocalChange::Schedules,
             Applied::NodesUnchanged
+            | Applied::Schedule(Err(_))
             | Applied::Security(Err(_))
             | Applied::Barrier
             | Applied::Rejected(_)
@@ -92,6 +96,7 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
     changes.extend((old.registry != new.registry).then_some(Applied::NodesChanged));
     changes.extend((old.security != new.security).then_some(Applied::Security(Ok(()))));
     changes.extend((old.backup != new.backup).then_some(Applied::Backup));
+    changes.extend((old.schedules != new.schedules).then_some(Applied::Schedule(Ok(()))));
     let deleted = old.topics().filter(|it| new.topic_by_id(it.id).is_none());
     changes.extend(deleted.cloned().map(Applied::TopicDeleted));
     for topic in new.topics() {

@@ -158,7 +158,7 @@ impl Encoder {
 }
 
 impl Decoder<'_> {
-    fn one_of<T: Copy>(&mut self, values: &[T], what: &'static str) -> Decoded<T> {
+    pub(super) fn one_of<T: Copy>(&mut self, values: &[T], what: &'static str) -> Decoded<T> {
         let [number] = self.array()?;
         values
             .get(usize::from(number))

@@ -71,10 +71,10 @@ impl RecoveredMetadata {
     /// Returns the metadata of a new cluster of these nodes. Partitions keep their nodes if the new cluster has all nodes of
     /// the topic.
     pub fn renew(self, nodes: &[NodeId]) -> NewMetadata {
-        self.rebuild(nodes, self.topics().map(|it| Topic::clone(it)), 0)
+        self.rebuild(nodes, self.topics().map(|it| Topic::clone(it)), None)
     }
 
-    /// As [`Self::renew`], for a point of a backup. The new cluster has these of its topics, and nothing in them expires. Later points
+    /// As [`Self::renew`], for a point of a backup. The new cluster has these of its topics, nothing in them expires, and their schedules are paused. Later points
     /// have used the producer ids below `next_producer_id`.
     pub fn restore(
         self,
@@ -91,26 +91,30 @@ impl RecoveredMetadata {
             }
             topic
         });
-        self.rebuild(nodes, suspended, next_producer_id)
+        self.rebuild(nodes, suspended, Some(next_producer_id))
     }
 
+    /// `next_producer_id` is set for a point of a backup.
     fn rebuild(
         &self,
         nodes: &[NodeId],
         topics: impl Iterator<Item = Topic>,
-        next_producer_id: u64,
+        next_producer_id: Option<u64>,
     ) -> NewMetadata {
+        let is_restored = next_producer_id.is_some();
         let first = nodes[0].get().unsigned_abs();
         let allocate = |count| Command::AllocateProducerIds { node: first, count };
         // The lost nodes may have allocated more.
         let used = self
             .next_producer_id()
-            .max(next_producer_id)
+            .max(next_producer_id.unwrap_or(0))
             .saturating_add(RECOVERED_PRODUCER_IDS);
         let mut commands = vec![allocate(used)];
         let level = self.0.state().level().max(FeatureLevel::PREVIOUS);
         let was_single = self.0.state().registry().nodes.len() <= 1;
+        let mut schedules = Vec::new();
         for mut topic in topics {
+            schedules.extend((self.0.state().schedules()).copies(topic.id, topic.id, is_restored));
             // A single node offers no choice of a replication factor.
             let is_unchosen = was_single && topic.replicas() == 1 && !topic.is_internal();
             if is_unchosen {
@@ -137,6 +141,7 @@ impl RecoveredMetadata {
         }
         let security = self.0.state().security().without_nodes();
         commands.extend(security.map(Command::Security));
+        commands.extend(schedules.into_iter().map(Command::Schedule));
         let encoded = commands.iter().map(Command::encode).collect();
         let mut state = MetadataState::new();
         for command in commands {

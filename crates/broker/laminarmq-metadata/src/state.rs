@@ -11,13 +11,14 @@ use super::command::{Command, CreateTopic};
 use super::guard_error::GuardError;
 use super::partition::TopicPartition;
 use super::security::{SecurityCommand, SecurityRejection, SecurityState};
+use crate::queues::schedules::{ScheduleCommand, ScheduleRejection, Schedules};
 use crate::topics::settings::ends_tier_without_consent;
 use crate::topics::settings::replication_origin::REPLICATION_ORIGIN;
 use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_types::backup::{BackupClaims, BackupCommand};
-use laminarmq_types::features::FeatureLevel;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::ids::{Incarnations, METADATA_GROUP, NodeId};
 use laminarmq_types::limits::DELETED_PARTITIONS_MAX;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
@@ -133,6 +134,8 @@ pub enum Applied {
     Barrier,
     /// The result of a [`SecurityCommand`].
     Security(Result<(), SecurityRejection>),
+    /// The result of a [`ScheduleCommand`] for a topic that exists.
+    Schedule(Result<(), ScheduleRejection>),
 }
 
 /// The dynamic configs of all resources that have some.
@@ -159,6 +162,7 @@ pub struct MetadataState {
     pub(super) configs: Arc<ResourceConfigs>,
     pub(super) security: SecurityState,
     pub(super) backup: BackupClaims,
+    pub(super) schedules: Schedules,
     pub(super) level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
     pub(super) registrations: usize,
@@ -188,6 +192,7 @@ impl MetadataState {
             configs: Arc::default(),
             security: SecurityState::default(),
             backup: BackupClaims::default(),
+            schedules: Schedules::default(),
             level: FeatureLevel::FIRST,
             registrations: 0,
             next_group: METADATA_GROUP.0 + 1,
@@ -226,6 +231,10 @@ impl MetadataState {
 
     pub fn backup(&self) -> &BackupClaims {
         &self.backup
+    }
+
+    pub fn schedules(&self) -> &Schedules {
+        &self.schedules
     }
 
     pub fn security(&self) -> &SecurityState {
@@ -336,6 +345,7 @@ impl MetadataState {
                 Applied::Backup
             }
             Command::Security(command) => Applied::Security(self.change_security(command)),
+            Command::Schedule(command) => self.change_schedule(command),
             Command::Nodes(command) => self.change_nodes(command),
             Command::Moves(moves) => self.reassign(moves, |_, _| true),
             Command::Guarded(command) => self.apply_guarded(*command),
@@ -352,6 +362,16 @@ impl MetadataState {
         let first = self.next_producer_id.max(floor).min(end);
         self.next_producer_id = first.saturating_add(count).min(end);
         Applied::ProducerIds(first..self.next_producer_id)
+    }
+
+    fn change_schedule(&mut self, command: ScheduleCommand) -> Applied {
+        if self.topic_by_id(command.topic_id).is_none() {
+            Applied::TopicUnknown
+        } else if self.level.has(Feature::Schedules) {
+            Applied::Schedule(self.schedules.apply(command))
+        } else {
+            Applied::Schedule(Err(ScheduleRejection::Level))
+        }
     }
 
     fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {
@@ -491,6 +511,7 @@ impl MetadataState {
             .remove(&name)
             .expect("each id has its name's topic");
         self.partitions -= topic.partitions.len();
+        self.schedules.remove_topic(id);
         self.deleted
             .extend(topic.partitions.iter().map(|it| (it.group, id)));
         self.deleted

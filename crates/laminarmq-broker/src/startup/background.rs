@@ -111,6 +111,7 @@ pub(super) fn start_periodic(
     tasks.spawn("queue readers", queues::tasks::follow_readers(it()));
     tasks.spawn("queue tier reads", queues::tasks::read_tiers(it()));
     tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
+    tasks.spawn("schedules", queues::schedules::run_schedules(it()));
     tasks.spawn("growth", growth::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
     tasks.spawn("sealed segments", sealed_segments::run(it()));

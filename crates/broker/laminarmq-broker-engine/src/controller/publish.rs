@@ -38,6 +38,7 @@ impl Controller {
                     self.publish_nodes().await;
                 }
                 LocalChange::Backup => self.publish_backup(),
+                LocalChange::Schedules => self.publish_schedules(),
                 LocalChange::Security => self.publish_security(),
                 LocalChange::ReplaceLost => self.replace_lost().await,
                 LocalChange::Level => {
@@ -58,6 +59,11 @@ impl Controller {
     pub(super) fn publish_backup(&self) {
         let image = &self.wiring.image;
         image.send_modify(|image| Arc::make_mut(image).set_backup(self.metadata.state()));
+    }
+
+    pub(super) fn publish_schedules(&self) {
+        let image = &self.wiring.image;
+        image.send_modify(|image| Arc::make_mut(image).set_schedules(self.metadata.state()));
     }
 
     /// Whether the cluster has registered another data directory for this node. The replicas in this one must not vote.

@@ -395,6 +395,7 @@ impl Controller {
         self.publish_level();
         self.publish_security();
         self.publish_backup();
+        self.publish_schedules();
         self.publish_broker_configs().await;
         self.publish_nodes().await;
         self.publish_topics(published);

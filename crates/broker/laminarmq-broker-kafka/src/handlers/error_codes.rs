@@ -231,6 +231,7 @@ pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
         GrowError::TooManyOnNode { .. }
         | GrowError::TierCapacity(_)
         | GrowError::Ordered
+        | GrowError::Rate
         | GrowError::HeldLimit { .. }
         | GrowError::Partitioned => ErrorCode::POLICY_VIOLATION,
         GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,

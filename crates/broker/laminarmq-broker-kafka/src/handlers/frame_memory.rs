@@ -53,6 +53,7 @@ impl FrameMemory {
     /// Gives one of several batches its part.
     pub(super) fn split(&mut self, records: Bytes) -> Sent {
         Sent {
+            schedules: None,
             memory: self.reservation.as_mut().map(|it| it.split(records.len())),
             records: detach(records, self.frame_length),
         }
@@ -62,6 +63,7 @@ impl FrameMemory {
     #[inline]
     pub(super) fn into_batch(self, records: Bytes) -> Sent {
         Sent {
+            schedules: None,
             records: detach(records, self.frame_length),
             memory: self.reservation,
         }

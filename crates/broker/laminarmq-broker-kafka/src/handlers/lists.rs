@@ -18,7 +18,7 @@ const ELEMENT_BYTES: usize = 512;
 /// Memory that an element of one byte can cause beside itself, in bytes. None has a result in the response, but each type of an
 /// acknowledgement can begin a range with its own outcome. A request with more than [`SHARE_OUTCOMES_MAX`] ranges is rejected
 /// before they are built.
-const OUTCOME_BYTES: usize = 80;
+const OUTCOME_BYTES: usize = 96;
 const _: () = assert!(size_of::<Acknowledgement>() < OUTCOME_BYTES);
 
 /// The number of copies of a string: in the request, in its handler, in the result, and in a buffer that grows by doubling.

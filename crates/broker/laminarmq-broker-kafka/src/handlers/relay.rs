@@ -106,6 +106,7 @@ async fn start_batch(
     let name = image.topic_by_id(topic_id).map(|topic| &*topic.topic.name);
     let permit = permit_to_write(context, &image, name);
     let sent = Sent {
+        schedules: None,
         // The buffer of a builder has spare capacity, which the tail cache would keep without counting it.
         records: Bytes::copy_from_slice(batch.records.as_deref().unwrap_or_default()),
         memory: None,

@@ -21,6 +21,8 @@ pub struct Exposition {
 pub enum Kind {
     Counter,
     Gauge,
+    /// Its samples are [parts](Family::part).
+    Histogram,
 }
 
 /// Encoded labels and their values. Built once per object and used for all its metrics.
@@ -82,6 +84,7 @@ impl Exposition {
         let kind = match kind {
             Kind::Counter => "counter",
             Kind::Gauge => "gauge",
+            Kind::Histogram => "histogram",
         };
         for part in [
             "# HELP ",
@@ -113,7 +116,12 @@ pub struct Family<'a> {
 impl Family<'_> {
     /// Adds a sample. `value` is formatted by its type.
     pub fn sample(&mut self, labels: &Labels, value: impl Display) -> &mut Self {
-        writeln!(self.text, "{}{} {value}", self.name, labels.0)
+        self.part("", labels, value)
+    }
+
+    /// Adds a sample whose name has a suffix, such as `_bucket`.
+    pub fn part(&mut self, suffix: &str, labels: &Labels, value: impl Display) -> &mut Self {
+        writeln!(self.text, "{}{suffix}{} {value}", self.name, labels.0)
             .expect("a string takes everything");
         self
     }

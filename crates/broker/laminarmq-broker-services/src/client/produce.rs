@@ -118,11 +118,11 @@ impl RequestContext<'_> {
         self,
         leader: i32,
         append: Append<[(i32, Bytes); 1]>,
-    ) -> Result<(), AppendError> {
+    ) -> Result<Stored, AppendError> {
         let response = self.produce(leader, &append.into_request()).await;
         let (_, result) = results(response.map_err(AppendError::NoResponse)?)
             .next()
             .ok_or(AppendError::NoResponse(RelayError::Unconfirmed))?;
-        result.map(drop).map_err(AppendError::Rejected)
+        result.map_err(AppendError::Rejected)
     }
 }

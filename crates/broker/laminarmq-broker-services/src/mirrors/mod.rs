@@ -14,6 +14,7 @@ pub use state::MirrorReports;
 
 use self::checks::find;
 use crate::backup::commit;
+use crate::queues::schedules;
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_control::messages::ControlError;
@@ -21,6 +22,7 @@ use laminarmq_control::mirrors::{MirrorRequest, MirrorView};
 use laminarmq_metadata::{Command, TopicImage};
 use laminarmq_types::ShardError;
 use laminarmq_types::mirrors::{MIRROR_SOURCE, MirrorSource};
+use laminarmq_types::queues::schedules::Schedule;
 use serde_json::{Value, json};
 
 const CLUSTER_ID_BYTES_MAX: usize = 255;
@@ -76,6 +78,35 @@ pub(super) async fn handle(
         }
         MirrorRequest::StoreCommits => {
             json!(commits::store(context.node, alter()?, attachment).await?)
+        }
+        MirrorRequest::CopySchedule {
+            topic_id,
+            source,
+            name,
+            schedule,
+        } => {
+            let topic = find(&image, topic_id)?;
+            json!(copy_schedule(context.node, alter()?, topic, &source, (name, schedule)).await?)
+        }
+    })
+}
+
+async fn copy_schedule(
+    node: &NodeContext,
+    permit: Permit<op::Alter, Cluster>,
+    topic: &TopicImage,
+    source: &MirrorSource,
+    (name, schedule): (String, Option<Box<Schedule>>),
+) -> Result<(), ControlError> {
+    if topic.settings.mirror.as_ref() != Some(source) || !topic.settings.is_mirror() {
+        return Err(ControlError::unavailable("the mirror is in another phase"));
+    }
+    let copying = schedules::copy(node, permit, topic.topic.id, &name, schedule.map(|it| *it));
+    copying.await.map_err(|error| {
+        if error.is_transient() {
+            ControlError::unavailable(error)
+        } else {
+            ControlError::refused(error)
         }
     })
 }

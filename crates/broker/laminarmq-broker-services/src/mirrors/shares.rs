@@ -13,12 +13,13 @@ use laminarmq_control::mirrors::shares::{
 };
 use laminarmq_control::mirrors::{MirrorSource, PartitionId};
 use laminarmq_replica::queues::{
-    DueJob, IdList, Ledger, Note, ShareChange, ShareStep, Stage, Timetable,
+    DueJob, Endings, IdList, Ledger, Note, ShareChange, ShareStep, Stage, Timetable,
 };
 use laminarmq_replica::{LogIndex, Offset, Term};
 use laminarmq_shard::queues::{Answer, MirrorAnswer, MirrorRequest};
 use laminarmq_shard::{Input, QueueInput};
 use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
 
 /// More than the largest ledger or list of ids takes in JSON.
 const CHANGE_BYTES_MAX: usize = 8 << 20;
@@ -113,6 +114,11 @@ fn state_of(ledger: &Ledger, has_workers: bool, has_details: bool) -> LedgerStat
         } else {
             Encoded::default()
         },
+        endings: if has_details {
+            Encoded::of(&ledger.endings.encode())
+        } else {
+            Encoded::default()
+        },
         timetables: timetables.collect(),
     }
 }
@@ -157,8 +163,9 @@ pub(super) async fn write(
     {
         return Err(ControlError::unavailable("the mirror is in another phase"));
     }
-    let change =
-        (json.len() <= CHANGE_BYTES_MAX).then(|| decode(serde_json::from_slice(json).ok()?));
+    let keeps_endings = context.node.image().level().has(Feature::JobEndings);
+    let change = (json.len() <= CHANGE_BYTES_MAX)
+        .then(|| decode(serde_json::from_slice(json).ok()?, keeps_endings));
     let invalid =
         || ControlError::refused("the state of the share groups is invalid; check the versions");
     let step = ShareStep {
@@ -172,7 +179,7 @@ pub(super) async fn write(
     }
 }
 
-fn decode(change: shares::ShareChange) -> Option<ShareChange> {
+fn decode(change: shares::ShareChange, keeps_endings: bool) -> Option<ShareChange> {
     Some(match change {
         shares::ShareChange::Timetable(list) => {
             ShareChange::Timetable(DueJob::decode_list(&list.bytes()?)?)
@@ -181,6 +188,7 @@ fn decode(change: shares::ShareChange) -> Option<ShareChange> {
             group,
             expected,
             jobs,
+            endings,
             timetables,
         } => ShareChange::Ledger {
             group: group.into(),
@@ -188,6 +196,11 @@ fn decode(change: shares::ShareChange) -> Option<ShareChange> {
             ledger: match jobs {
                 Some(jobs) => Some(Ledger {
                     timetables: timetables.into_iter().map(timetable_of).collect(),
+                    endings: if keeps_endings {
+                        Endings::decode(&endings.bytes()?)?
+                    } else {
+                        Endings::NONE
+                    },
                     ..Ledger::decode_jobs(&jobs.bytes()?)?
                 }),
                 None => None,

@@ -38,6 +38,7 @@ pub(crate) async fn report(
     of_node.extend(clock_checks::report(node).map(|clock| clock.finding(id)));
     of_node.extend(certificates::findings(node));
     of_node.extend(queues::troubles::findings(context));
+    of_node.extend(queues::schedules::monitoring::findings(context));
     of_node.extend(tiering::health::findings(context, &image));
 
     let mut findings = Vec::from_iter(of_node.into_iter().map(|finding| finding.at(id)));

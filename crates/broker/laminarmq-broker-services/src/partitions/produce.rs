@@ -79,6 +79,8 @@ pub struct Sent {
     pub records: Bytes,
     /// It is released once the batch is in the log.
     pub memory: Option<Reservation>,
+    /// Set for the jobs of schedules: the changes of their positions.
+    pub schedules: Option<Box<BatchIds>>,
 }
 
 /// A batch that its partition has received.
@@ -113,7 +115,11 @@ impl<'a> PartitionService<'a> {
         self,
         permit: Permit<op::Write, Topic<&str>>,
         partition: i32,
-        Sent { records, memory }: Sent,
+        Sent {
+            records,
+            memory,
+            schedules,
+        }: Sent,
         wait: Wait<'_>,
         mut handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
@@ -159,7 +165,7 @@ impl<'a> PartitionService<'a> {
             group,
             batch,
             ack,
-            ids,
+            ids: schedules.or(ids),
             // A wrong clock only starts a segment early or late, so it need not be confirmed.
             roll_before_ms: settings
                 .retention_in_effect()

@@ -42,6 +42,8 @@ struct Scan {
     /// Why no record of this batch may have an id.
     against_ids: Option<InvalidId>,
     ids: Vec<(u32, IdHash)>,
+    /// The last record whose id is not checked for duplicates.
+    last_unclaimed: Option<u32>,
     /// The size of the keys, values and headers.
     record_bytes: usize,
     /// `None`: the queue has one partition.
@@ -79,10 +81,11 @@ impl PartitionService<'_> {
                 .is_transactional()
                 .then_some(InvalidId::InTransaction),
             ids: Vec::new(),
+            last_unclaimed: None,
             record_bytes: 0,
             placement: Placement::new(partition, topic.topic.partitions.len()),
         };
-        let scan = if attributes.codec() == Ok(Compression::None) {
+        let mut scan = if attributes.codec() == Ok(Compression::None) {
             scan.run(&batch, &limits)?
         } else {
             if let Some(earlier) = &mut earlier {
@@ -95,9 +98,18 @@ impl PartitionService<'_> {
             self.check_placement(topic, placement, earlier).await?;
         }
         let kind = match scan.arrival {
-            Arrival::Redriven => BatchIds::Returning,
-            Arrival::New | Arrival::Other => BatchIds::New,
+            Arrival::Redriven | Arrival::Other => BatchIds::Returning,
+            Arrival::New => BatchIds::New,
         };
+        if settings.sends_dead_letters()
+            && scan.against_ids.is_none()
+            && scan.arrival != Arrival::New
+        {
+            scan.ids.extend(
+                scan.last_unclaimed
+                    .map(|index| (index, IdHash::of_unclaimed())),
+            );
+        }
         Ok(ids::claim(
             kind,
             scan.ids,
@@ -143,6 +155,7 @@ impl Scan {
                 .extend(ids::id_of(record).ok().flatten().map(|id| (index, id)));
         }
         if self.arrival != Arrival::New {
+            self.last_unclaimed = ids::text_of(record).map(|_| index).or(self.last_unclaimed);
             return Ok(());
         }
         let headers = record

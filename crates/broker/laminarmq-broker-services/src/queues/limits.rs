@@ -7,7 +7,9 @@ use laminarmq_broker_node::limits::{
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
 use laminarmq_types::queues::dead_letter::HEADER_BYTES_MAX;
+use laminarmq_types::queues::detail::DETAIL_BYTES_MAX;
 use laminarmq_types::queues::limits::REASON_BYTES_MAX;
+use laminarmq_types::queues::schedules::{self, NAME_BYTES_MAX};
 use std::time::Duration;
 
 /// Maximum size of the jobs of a response as JSON, in bytes, unless it has only one.
@@ -15,7 +17,8 @@ pub const JOBS_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of that one, in bytes.
 pub(crate) const JOB_BYTES_MAX: usize = PEER_CALL_BYTES_MAX - 1024;
 /// Maximum size of a new job as JSON, in bytes. The rest is for the headers of its dead letter, in base64.
-pub(crate) const NEW_JOB_BYTES_MAX: usize = JOB_BYTES_MAX - 2 * HEADER_BYTES_MAX as usize;
+pub(crate) const NEW_JOB_BYTES_MAX: usize =
+    JOB_BYTES_MAX - 2 * (HEADER_BYTES_MAX as usize + DETAIL_BYTES_MAX);
 /// A queue whose `max.message.bytes` is at least this takes larger jobs, up to that size. Only Kafka clients can receive them.
 pub(crate) const LARGE_JOB_BYTES_MIN: usize = NEW_JOB_BYTES_MAX / 4 * 3;
 /// Memory that a request to the API reserves for each job before it knows their sizes, in bytes.
@@ -30,11 +33,17 @@ pub(crate) const LISTED_PARTITIONS: usize = 256;
 // A request can list all partitions of a topic, with four digits and a comma for each.
 const _: () = assert!(5 * TOPIC_PARTITIONS_MAX < CONTROL_REQUEST_BYTES_MAX / 2);
 
-/// Maximum number of outcomes with reasons in one request to a leader. JSON needs up to six bytes for a byte of text.
-pub(crate) const REASONS_PER_REQUEST: usize = 40;
-const _: () = assert!(
-    REASONS_PER_REQUEST * (6 * REASON_BYTES_MAX + 256) < CONTROL_REQUEST_BYTES_MAX as usize
-);
+/// Upper bound of the size of an outcome as JSON without its texts, in bytes.
+pub(crate) const OUTCOME_BYTES: usize = 160;
+/// Maximum size of the outcomes with texts in one request to a leader, in bytes. JSON needs up to six bytes for a byte of text.
+pub(crate) const OUTCOMES_BYTES_MAX: usize = CONTROL_REQUEST_BYTES_MAX as usize - 1024;
+const _: () =
+    assert!(6 * (REASON_BYTES_MAX + DETAIL_BYTES_MAX) + OUTCOME_BYTES < OUTCOMES_BYTES_MAX);
+
+/// Maximum number of schedules in one request to a leader, and in one of its rounds.
+pub(crate) const SCHEDULES_PER_REQUEST: usize = 256;
+const _: () = assert!(SCHEDULES_PER_REQUEST * (NAME_BYTES_MAX + 3) < OUTCOMES_BYTES_MAX);
+const _: () = assert!(7 * schedules::JOB_BYTES_MAX < OUTCOMES_BYTES_MAX);
 
 /// How long a leader waits for a job on behalf of a watcher. New leaders and partitions are noticed after this time.
 pub(crate) const WATCH_WAIT: Duration = Duration::from_secs(1);

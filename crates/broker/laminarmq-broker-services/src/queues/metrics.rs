@@ -2,7 +2,7 @@
 
 use crate::queues::reports::QueueReport;
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
-use laminarmq_shard::queues::Stall;
+use laminarmq_shard::queues::{Stall, WAIT_BOUNDS_MS};
 use laminarmq_types::queues;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ struct Series {
     value: fn(&QueueReport, i64) -> Option<u64>,
 }
 
-const SERIES: [Series; 6] = [
+const SERIES: [Series; 9] = [
     Series {
         name: "laminarmq_queue_oldest_job_age_seconds",
         kind: Kind::Gauge,
@@ -32,6 +32,24 @@ const SERIES: [Series; 6] = [
         kind: Kind::Gauge,
         help: "Time for which jobs have been ready without any delivery.",
         value: |report, _| Some(report.progress.unserved.as_secs()),
+    },
+    Series {
+        name: "laminarmq_queue_paused",
+        kind: Kind::Gauge,
+        help: "1 while the queue is paused.",
+        value: |report, _| of_queue(report, report.progress.is_paused.into()),
+    },
+    Series {
+        name: "laminarmq_queue_ids",
+        kind: Kind::Gauge,
+        help: "Ids of jobs that the partition remembers.",
+        value: |report, _| of_queue(report, report.progress.ids as u64),
+    },
+    Series {
+        name: "laminarmq_queue_ids_max",
+        kind: Kind::Gauge,
+        help: "Ids of jobs from which the partition rejects new ones.",
+        value: |report, _| of_queue(report, report.progress.ids_max as u64),
     },
     Series {
         name: "laminarmq_queue_dead_letters_blocked",
@@ -59,6 +77,11 @@ const SERIES: [Series; 6] = [
     },
 ];
 
+/// Plain share groups lack such a value.
+fn of_queue(report: &QueueReport, value: u64) -> Option<u64> {
+    (report.kind == queues::Kind::Queue).then_some(value)
+}
+
 pub fn write(reports: &[QueueReport], now_ms: i64, out: &mut Exposition) {
     let labeled = Vec::from_iter(reports.iter().map(|it| (labels(it, None), it)));
     for Series {
@@ -78,6 +101,29 @@ pub fn write(reports: &[QueueReport], now_ms: i64, out: &mut Exposition) {
     write_jobs(reports, out);
     write_outcomes(reports, out);
     write_stalls(reports, out);
+    write_waits(reports, out);
+}
+
+fn write_waits(reports: &[QueueReport], out: &mut Exposition) {
+    let mut family = out.family(
+        "laminarmq_queue_wait_seconds",
+        Kind::Histogram,
+        "Time from the due time or the timestamp of a job to its first delivery.",
+    );
+    let seconds = |ms: u64| Duration::from_millis(ms).as_secs_f64();
+    let bounds = WAIT_BOUNDS_MS.map(|bound_ms| seconds(bound_ms).to_string());
+    for report in (reports.iter()).filter(|report| report.kind == queues::Kind::Queue) {
+        let waits = &report.progress.totals.waits;
+        let mut total = 0;
+        for (bound, count) in (bounds.iter().map(String::as_str).chain(["+Inf"])).zip(waits.counts)
+        {
+            total += count;
+            family.part("_bucket", &labels(report, Some(("le", bound))), total);
+        }
+        let labels = labels(report, None);
+        family.part("_sum", &labels, seconds(waits.sum_ms));
+        family.part("_count", &labels, total);
+    }
 }
 
 fn write_jobs(reports: &[QueueReport], out: &mut Exposition) {

@@ -3,6 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`declared`] | The requests about declared queues, for the HTTP API and the command line. |
+//! | [`schedules`] | The schedules of declared queues, and the task that makes their jobs. |
 //! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
 //! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
 //! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
@@ -22,6 +23,7 @@ pub mod metrics;
 mod partitions;
 pub(crate) mod read_positions;
 pub(crate) mod reports;
+pub mod schedules;
 pub(crate) mod seen_keys;
 pub(crate) mod signals;
 mod state;

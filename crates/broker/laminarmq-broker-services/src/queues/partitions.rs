@@ -9,9 +9,10 @@ use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::limits::CACHED_READ_BYTES_MAX;
 use laminarmq_metadata::access::Named;
 use laminarmq_replica::{FetchPlan, GroupId, Payload, Piece};
-use laminarmq_shard::queues::{Answer, QueueRequest, Request};
+use laminarmq_shard::queues::{Answer, QueueRequest, Request, ScheduleRequest};
 use laminarmq_shard::{Input, QueueInput};
 use laminarmq_types::ShardError;
+use laminarmq_types::queues::schedules;
 use laminarmq_types::topic_names::is_internal;
 use std::sync::Arc;
 
@@ -65,6 +66,18 @@ impl PartitionService<'_> {
     ) -> Pending<Answer<FileEnv>> {
         let input = |group, reply| Input::Queue(group, Box::new(QueueInput::Groups(reply)));
         self.send(self.shared(permit.name(), partition), input)
+            .await
+    }
+
+    /// Only the broker itself asks this.
+    pub(super) async fn schedules(
+        self,
+        queue: &str,
+        request: ScheduleRequest,
+    ) -> Pending<Answer<FileEnv>> {
+        let input =
+            |group, reply| Input::Queue(group, Box::new(QueueInput::Schedules(request, reply)));
+        self.send(self.shared(queue, schedules::PARTITION), input)
             .await
     }
 

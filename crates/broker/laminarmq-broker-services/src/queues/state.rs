@@ -2,6 +2,7 @@
 
 use super::read_positions::KnownPositions;
 use super::reports::QueueReports;
+use super::schedules::reports::ScheduleReports;
 use super::seen_keys::SeenKeys;
 use super::signals::QueueSignals;
 use super::watchers::JobWatchers;
@@ -14,6 +15,7 @@ pub struct Queues {
     pub budget: Arc<QueueBudget>,
     pub signals: Arc<QueueSignals>,
     pub reports: QueueReports,
+    pub(super) schedules: ScheduleReports,
     pub(crate) read_positions: KnownPositions,
     pub(crate) seen_keys: SeenKeys,
     pub(super) watchers: JobWatchers,
@@ -26,6 +28,7 @@ impl Queues {
             budget,
             signals: Arc::default(),
             reports: QueueReports::default(),
+            schedules: ScheduleReports::default(),
             read_positions: KnownPositions::default(),
             seen_keys: SeenKeys::default(),
             watchers: JobWatchers::new(),

@@ -195,7 +195,7 @@ pub(super) async fn append(node: &NodeContext, entries: &[Vec<u8>]) -> Result<()
         .leader_of(&topic, 0)
         .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
     let appended = client(node).append(leader, append).await;
-    appended.map_err(|error| match error {
+    appended.map(drop).map_err(|error| match error {
         AppendError::NoResponse(error) => missing_response(&error),
         AppendError::Rejected(rejection) => rejection.code,
     })

@@ -8,7 +8,9 @@ use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
+use laminarmq_control::queues::QueueError;
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoredLetters, SavedTopic};
+use laminarmq_metadata::queues::schedules::ScheduleRejection;
 use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
 use laminarmq_metadata::topics::{ReplicationOrigin, Resource};
@@ -16,6 +18,7 @@ use laminarmq_metadata::{CreateError, MetadataState, NewTopic, Topic, TopicImage
 use laminarmq_replica::Tier;
 use laminarmq_shard::space::DiskSpace;
 use laminarmq_types::ShardError;
+use laminarmq_types::features::Feature;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
 use laminarmq_types::registry::NodeState;
 use laminarmq_types::retention::EXPIRY_SUSPENDED;
@@ -75,6 +78,7 @@ impl Planned {
         metadata: &MetadataState,
         new: NewRestore,
     ) -> Result<Self, RestoreError> {
+        check_schedules(node, metadata, &new.source)?;
         let (mut topic, group_configs) = read_metadata(&archive, metadata, &new)?;
         let image = match create(node, &topic, Pass::Validate).await {
             Err(CreateError::ReplicationFactor { nodes, .. }) => {
@@ -169,6 +173,29 @@ impl Planned {
         }
         Ok(self.plan)
     }
+}
+
+/// Checks that this cluster can take the schedules that the topic has in the point.
+fn check_schedules(
+    node: &NodeContext,
+    saved: &MetadataState,
+    topic: &str,
+) -> Result<(), QueueError> {
+    let Some(schedules) = (saved.topic(topic)).and_then(|old| saved.schedules().of(old.id)) else {
+        return Ok(());
+    };
+    let image = node.image();
+    let job_bytes = schedules
+        .iter()
+        .map(|(_, schedule)| schedule.spec.job_bytes());
+    let checked = if image.level().has(Feature::Schedules) {
+        image
+            .schedules()
+            .check_room(schedules.count(), job_bytes.sum())
+    } else {
+        Err(ScheduleRejection::Level)
+    };
+    checked.map_err(|rejection| QueueError::Invalid(rejection.to_string()))
 }
 
 fn add_dead_letters(plan: &mut RestorePlan, topic: String, letters: RestorePlan) {

@@ -2,5 +2,6 @@
 
 pub(crate) mod former_names;
 mod rules;
+pub mod schedules;
 pub mod settings;
 pub mod share_settings;

@@ -1,7 +1,10 @@
 //! How the configs of work queues depend on each other, on the other configs of their topic, and on its name.
 
-use super::settings::{QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
+use super::settings::{
+    QUEUE_BURST, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER, QUEUE_PAUSED_UNTIL, QUEUE_RATE,
+};
 use crate::topics::settings::{SettingError, TopicSettings};
+use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::limits::{QUEUE_SEGMENT_BYTES_DEFAULT, TOPIC_NAME_BYTES_MAX};
 use laminarmq_types::queues::Order;
 use laminarmq_types::queues::dead_letter::TOPIC_PREFIX;
@@ -46,6 +49,25 @@ impl TopicSettings {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Checks the rate and the end of a pause, for a topic that stores `pairs`.
+    pub(crate) fn check_pacing(
+        &self,
+        pairs: &BTreeMap<String, String>,
+        partitions: usize,
+        level: FeatureLevel,
+    ) -> Result<(), SettingError> {
+        let mut names = [QUEUE_RATE, QUEUE_BURST, QUEUE_PAUSED_UNTIL].into_iter();
+        if let Some(name) = names.find(|name| pairs.contains_key(*name))
+            && !level.has(Feature::QueuePacing)
+        {
+            return Err(SettingError::NotFinalized(name));
+        }
+        if self.queue.rate.is_limit() && partitions > 1 {
+            return Err(SettingError::RateOfPartitions(partitions));
+        }
+        Ok(())
     }
 
     /// Checks that a queue with this name can have its default destination for dead letters.

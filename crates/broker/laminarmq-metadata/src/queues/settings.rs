@@ -2,8 +2,9 @@
 
 use crate::topics::settings::values::{boolean_value, number};
 use laminarmq_types::limits::{DELAY_MAX_DEFAULT_MS, DELAY_MAX_MS};
-use laminarmq_types::queues::limits::HELD_MAX;
+use laminarmq_types::queues::limits::{BURST_MAX, HELD_MAX};
 use laminarmq_types::queues::partitioning::Partitioning;
+use laminarmq_types::queues::rate::{Pace, Rate};
 use laminarmq_types::queues::{Order, ids};
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ pub const QUEUE_FORMER_NAMES: &str = "queue.former.names";
 pub const QUEUE_HELD_MAX: &str = "queue.held.max";
 pub const QUEUE_ID_WINDOW: &str = "queue.id.window.ms";
 pub const QUEUE_PAUSED: &str = "queue.paused";
+pub const QUEUE_PAUSED_UNTIL: &str = "queue.paused.until.ms";
+pub const QUEUE_RATE: &str = "queue.rate";
+pub const QUEUE_BURST: &str = "queue.burst";
 pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 
 /// What a topic is to share groups.
@@ -27,6 +31,11 @@ pub struct QueueSettings {
     /// See [`Self::delay_max`].
     pub delay_max_ms: u64,
     pub is_paused: bool,
+    /// It is also paused before this time, in milliseconds since the Unix epoch.
+    pub paused_until_ms: i64,
+    pub rate: Rate,
+    /// See [`Self::burst`].
+    pub extra_burst: u32,
     /// Maximum number of jobs that workers hold in all partitions together; 0 for no limit.
     pub held_max: usize,
     /// See [`Self::id_window`].
@@ -50,6 +59,20 @@ impl QueueSettings {
     pub fn id_window(&self) -> Duration {
         self.id_window_ms
             .map_or(ids::WINDOW_DEFAULT, Duration::from_millis)
+    }
+
+    /// The number of deliveries that a queue with a rate saves up.
+    pub fn burst(&self) -> u32 {
+        self.extra_burst + 1
+    }
+
+    /// That of each partition. A queue with a rate has several only if they were added at the same time as the rate.
+    pub(crate) fn pace(&self, partitions: usize) -> Option<Pace> {
+        let partitions = u32::try_from(partitions.max(1)).expect("a limited number");
+        self.rate.interval().map(|interval| Pace {
+            interval: interval * partitions,
+            burst: (self.burst() / partitions).max(1),
+        })
     }
 
     /// Whether failed jobs move to another topic. Those of a destination never do, so that there are no cycles.
@@ -94,6 +117,22 @@ impl QueueSettings {
 
     pub(crate) fn set_paused(&mut self, value: &str) -> Result<(), String> {
         self.is_paused = boolean_value(value)?;
+        Ok(())
+    }
+
+    pub(crate) fn set_paused_until(&mut self, value: &str) -> Result<(), String> {
+        self.paused_until_ms = number(value, 0, i64::MAX.unsigned_abs())?.cast_signed();
+        Ok(())
+    }
+
+    pub(crate) fn set_rate(&mut self, value: &str) -> Result<(), String> {
+        self.rate = (value.parse()).map_err(|_| "a rate such as 10/s, 100/m or 5/30s, or 0")?;
+        Ok(())
+    }
+
+    pub(crate) fn set_burst(&mut self, value: &str) -> Result<(), String> {
+        let burst = number(value, 1, BURST_MAX.into())?;
+        self.extra_burst = u32::try_from(burst - 1).expect("at most BURST_MAX");
         Ok(())
     }
 

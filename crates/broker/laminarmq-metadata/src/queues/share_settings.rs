@@ -63,7 +63,7 @@ impl ShareConfigs<'_> {
             Kind::Queue => Policy {
                 order: self.topic.order,
                 is_paused: self.topic.is_paused,
-
+                paused_until_ms: self.topic.paused_until_ms,
                 ..Policy::QUEUE
             },
         };

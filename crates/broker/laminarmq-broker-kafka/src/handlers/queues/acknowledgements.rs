@@ -181,6 +181,7 @@ fn parse(
             let end = Offset(start.0 + equal.len() as u64 * offsets_per_type);
             parsed.push(Acknowledgement {
                 reason: None,
+                detail: None,
                 holder,
                 offsets: start..end,
                 outcome: outcome(equal[0], renewal)?,

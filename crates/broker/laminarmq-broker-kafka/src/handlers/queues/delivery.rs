@@ -180,6 +180,7 @@ impl JobReader<'_> {
         let holder = self.member.holder;
         let acknowledgement = |offsets| Acknowledgement {
             reason: None,
+            detail: None,
             holder,
             offsets,
             outcome,

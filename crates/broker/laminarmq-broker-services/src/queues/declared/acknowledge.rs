@@ -3,13 +3,14 @@
 use super::queue::Queue;
 use super::receipt::Receipt;
 use crate::queues::leaders::concurrently;
-use crate::queues::limits::{JOBS_MAX, REASONS_PER_REQUEST};
+use crate::queues::limits::{JOBS_MAX, OUTCOME_BYTES, OUTCOMES_BYTES_MAX};
 use crate::security::access::op;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::shares::LeaseOutcome;
-use laminarmq_control::queues::{Outcome, QueueError, Verdict};
+use laminarmq_control::queues::{Outcome, QueueError, Verdict, abridge};
 use laminarmq_shard::queues::shorten;
 use laminarmq_types::queues::limits::RETRY_DELAY_MAX;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -25,23 +26,14 @@ pub async fn acknowledge(
         )));
     }
     let by_partition = by_partition(queue, outcomes)?;
-    let reason = |index: &usize| Some(shorten(outcomes[*index].reason.as_deref()?).to_owned());
-    let per_request = if outcomes.iter().any(|verdict| verdict.reason.is_some()) {
-        REASONS_PER_REQUEST
-    } else {
-        JOBS_MAX
-    };
     let deadline = queue.node.env.monotonic() + LEADER_WAIT_MAX;
     let mut requests = Vec::new();
-    for (&partition, list) in &by_partition {
-        for part in list.chunks(per_request) {
-            let (indexes, part): (Vec<_>, Vec<_>) = part.iter().copied().unzip();
-            let asking = queue.partition(partition, deadline).acknowledge(
-                queue.name(),
-                part,
-                indexes.iter().map(reason).collect(),
-            );
-            requests.push(async move { (indexes, asking.await) });
+    for (partition, list) in by_partition {
+        for part in into_parts(queue, list, outcomes) {
+            let leader = queue.partition(partition, deadline);
+            let asking =
+                leader.acknowledge(queue.name(), part.outcomes, part.reasons, part.details);
+            requests.push(async move { (part.indexes, asking.await) });
         }
     }
     let mut results = vec![Err(QueueError::InvalidReceipt); outcomes.len()];
@@ -57,6 +49,52 @@ pub async fn acknowledge(
     }
     record_for_connection(queue, outcomes, &results);
     Ok(results)
+}
+
+/// The outcomes of one request to a leader. All of its lists have the same length.
+#[derive(Default)]
+struct Part {
+    /// The places of the outcomes among the verdicts.
+    indexes: Vec<usize>,
+    outcomes: Vec<LeaseOutcome>,
+    reasons: Vec<Option<String>>,
+    details: Vec<Option<String>>,
+    /// An upper bound of their size as JSON, in bytes.
+    bytes: usize,
+}
+
+/// Splits the outcomes of a partition so that their texts fit into the requests.
+fn into_parts(
+    queue: &Queue<'_, op::Read>,
+    list: Vec<(usize, LeaseOutcome)>,
+    verdicts: &[Verdict],
+) -> Vec<Part> {
+    let has_texts = (verdicts.iter()).any(|it| it.reason.is_some() || it.detail.is_some());
+    let mut parts = Vec::new();
+    let mut part = Part::default();
+    for (index, outcome) in list {
+        let Verdict { reason, detail, .. } = &verdicts[index];
+        let reason = reason.as_deref().map(|text| shorten(text).to_owned());
+        let detail = detail
+            .as_deref()
+            .filter(|text| queue.policy.keeps_endings && !text.is_empty());
+        let detail = detail.map(|text| abridge(text).into_owned());
+        let texts = reason.iter().chain(&detail);
+        let bytes = OUTCOME_BYTES
+            + texts
+                .map(|text| json!(text).to_string().len())
+                .sum::<usize>();
+        if has_texts && part.bytes + bytes > OUTCOMES_BYTES_MAX {
+            parts.push(std::mem::take(&mut part));
+        }
+        part.bytes += bytes;
+        part.indexes.push(index);
+        part.outcomes.push(outcome);
+        part.reasons.push(reason);
+        part.details.push(detail);
+    }
+    parts.push(part);
+    parts
 }
 
 /// The outcomes with a valid receipt, each with its index in the request.

@@ -133,6 +133,7 @@ async fn describe_until(
         partitions: own.into_iter().map(Result::ok).collect(),
         problems,
         sources: Vec::new(),
+        schedules: (queue.node.image().schedules().of(queue.id())).map_or(0, |all| all.count()),
     }
 }
 
@@ -200,6 +201,8 @@ fn flaw_of_destination(context: RequestContext<'_>, name: &str) -> Option<String
 fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
     let Queue { policy, topic, .. } = queue;
     let dead_letter_topic = destination(&queue.node.image(), topic);
+    let now_ms = queue.node.time.for_queues().wall_ms;
+    let rate = Some(topic.settings.queue.rate).filter(|rate| rate.is_limit());
     QueuePolicy {
         deliveries_max: dead_letter_topic.is_some().then_some(policy.deliveries_max),
         backoff_ms: millis(policy.backoff.first),
@@ -218,7 +221,10 @@ fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
                 .map_or("custom", |partitioner| partitioner.name())
                 .to_owned()
         }),
-        is_paused: policy.is_paused,
+        is_paused: policy.is_paused_at(now_ms),
+        paused_until_ms: policy.end_of_pause(now_ms),
+        rate,
+        burst: rate.map(|_| topic.settings.queue.burst()),
         delay_max_ms: topic.settings.queue.delay_max().map(millis),
         bytes_max: topic.settings.retention.bytes,
         dead_letter_topic,

@@ -24,6 +24,12 @@ impl Matches {
         self
     }
 
+    /// Whether the window has the id, so that only jobs from outside of it remain to be searched. A leader below feature level 26 may
+    /// have stored copies without marking them.
+    pub(super) fn cover_window(&self, queue: &Queue<'_, impl Op>) -> bool {
+        queue.policy.keeps_endings && self.error.is_none() && !self.jobs.is_empty()
+    }
+
     pub(super) fn only(self) -> Result<JobId, QueueError> {
         let mut jobs = self.jobs.into_iter();
         match (jobs.next(), jobs.next()) {
@@ -59,11 +65,17 @@ pub(super) async fn recent(
     Ok(matches.fold(Matches::default(), Matches::join))
 }
 
-/// The unfinished jobs with the id, however old they are. `began` is the monotonic time of the request.
-pub(super) async fn unfinished(queue: &Queue<'_, impl Op>, id: &str, began: Duration) -> Matches {
+/// The unfinished jobs with the id, however old they are. `began` is the monotonic time of the request. If the caller has the
+/// [`recent`] ones, `skips_window` leaves out the jobs that only they can be.
+pub(super) async fn unfinished(
+    queue: &Queue<'_, impl Op>,
+    id: &str,
+    began: Duration,
+    skips_window: bool,
+) -> Matches {
     let partitions = queue.partitions().into_iter();
-    let searches =
-        partitions.map(|partition| search(queue, partition, id, began + SEARCH_TIME_MAX));
+    let searches = partitions
+        .map(|partition| search(queue, partition, id, began + SEARCH_TIME_MAX, skips_window));
     let matches = concurrently(searches.collect()).await.into_iter();
     matches.fold(Matches::default(), Matches::join)
 }
@@ -73,6 +85,7 @@ async fn search(
     partition: i32,
     id: &str,
     deadline: Duration,
+    skips_window: bool,
 ) -> Matches {
     let mut matches = Matches::default();
     let mut next = Some(0);
@@ -86,7 +99,7 @@ async fn search(
         }
         match queue
             .partition(partition, deadline)
-            .search(queue.name(), id, from)
+            .search(queue.name(), id, from, skips_window)
             .await
         {
             Ok(step) => {

@@ -14,10 +14,10 @@ use crate::topics::{self, Deletion};
 use crate::{Caller, ChangeError, NodeContext, RequestContext};
 use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
 use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
-use laminarmq_control::queues::configs::OptionConfig;
+use laminarmq_control::queues::configs::{OptionConfig, PAUSED, PAUSED_UNTIL};
 use laminarmq_control::queues::shares::Change;
 use laminarmq_control::queues::{
-    DeadLetters, NewQueue, PurgeBounds, Purged, QueueError, QueueOptions, RemovedIds,
+    DeadLetters, NewQueue, PurgeBounds, Purged, QueueError, QueueOptions, Rate, RemovedIds,
 };
 use laminarmq_kafka::messages::DescribeGroupsRequest;
 use laminarmq_metadata::queues::settings::{DEAD_LETTERS_ENABLE, QUEUE_ENABLE};
@@ -27,10 +27,12 @@ use laminarmq_metadata::topics::{
 use laminarmq_metadata::{
     AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
 };
+use laminarmq_types::limits::DELAY_MAX_MS;
 use laminarmq_types::queues::dead_letter;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 type MayCreate = Permit<op::Create, Topic<NewTopic>>;
 type ConfigChange = (ConfigPermit<op::AlterConfigs>, SettingsChange);
@@ -47,6 +49,12 @@ pub async fn create(
     name: &str,
     new: &NewQueue,
 ) -> Result<(), QueueError> {
+    let mut new = new.clone();
+    if let Some(end_ms) = end_of_pause(context.node, &new.options)? {
+        new.options.is_paused = None;
+        (new.configs).insert(PAUSED_UNTIL.to_owned(), end_ms.to_string());
+    }
+    let new = &new;
     let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
     let image = context.node.image();
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
@@ -125,9 +133,20 @@ pub async fn alter(
             .map(|(name, value)| edit(name, value.clone()))
             .collect()
     };
+    let mut topic_edits: Vec<_> = edits(&options.topic_configs());
+    // Each pause and each resumption replaces the end of the previous pause.
+    if let Some(end_ms) = end_of_pause(context.node, options)? {
+        topic_edits.retain(|edit| edit.name != PAUSED);
+        topic_edits.extend([
+            edit(PAUSED, None),
+            edit(PAUSED_UNTIL, Some(end_ms.to_string())),
+        ]);
+    } else if options.is_paused.is_some() {
+        topic_edits.push(edit(PAUSED_UNTIL, None));
+    }
     for pass in [Pass::Validate, Pass::Apply] {
         let topic = ConfigResource::Topic(name.to_owned());
-        let of_topic = permit_edits(context, topic, edits(&options.topic_configs()))?;
+        let of_topic = permit_edits(context, topic, topic_edits.clone())?;
         let of_group = permit_edits(context, group(name), edits(&options.group_configs()))?;
         alter_configs(context, of_topic, pass).await?;
         alter_configs(context, of_group, pass).await?;
@@ -138,15 +157,32 @@ pub async fn alter(
     }
 }
 
+/// In milliseconds since the Unix epoch.
+fn end_of_pause(node: &NodeContext, options: &QueueOptions) -> Result<Option<i64>, QueueError> {
+    match (options.pause_ms, options.is_paused) {
+        (None, _) => Ok(None),
+        (Some(pause_ms @ 1..=DELAY_MAX_MS), Some(true)) => Ok(Some(
+            node.time.for_queues().wall_ms + pause_ms.cast_signed(),
+        )),
+        (Some(_), _) => Err(QueueError::Invalid(format!(
+            "only a pause has a duration, which is above zero and at most {} days",
+            Duration::from_millis(DELAY_MAX_MS).as_secs() / 86_400
+        ))),
+    }
+}
+
 /// Other nodes learn of a change of configs a little later, and deliver jobs until then.
 async fn await_pause(node: &NodeContext, name: &str) -> Result<(), QueueError> {
     let queue = Queue::<op::Describe>::authorized(node, &node.image(), name)?;
     let deadline = node.deadline(LEADER_WAIT_MAX);
     loop {
         let reports = progress(&queue, node.env.monotonic() + deadline.left()).await;
+        // A short pause may have ended meanwhile.
+        let is_paused = queue.policy.is_paused_at(node.time.for_queues().wall_ms);
         let Some(partition) = reports
             .iter()
             .position(|report| !report.as_ref().is_ok_and(|progress| progress.is_paused))
+            .filter(|_| is_paused)
         else {
             return Ok(());
         };
@@ -195,9 +231,11 @@ async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
 
 fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
     let configs = new.topic_configs(name);
+    // The default of the node may be more partitions than a rate allows.
+    let has_rate = new.options.rate.is_some_and(Rate::is_limit);
     NewTopic {
         name: name.to_owned(),
-        partitions: new.partitions,
+        partitions: new.partitions.or(has_rate.then_some(1)),
         replication_factor: new.replicas,
         settings: configs
             .into_iter()

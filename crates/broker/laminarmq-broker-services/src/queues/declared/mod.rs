@@ -2,6 +2,7 @@
 //! and most requests need a right on both.
 
 mod acknowledge;
+mod choice;
 mod control;
 mod describe;
 mod id_search;
@@ -17,6 +18,7 @@ mod single_jobs;
 mod watch;
 
 pub use acknowledge::acknowledge;
+pub use choice::QueueChoice;
 pub(crate) use control::{handle, name};
 pub use describe::{describe, list, peek};
 pub(crate) use lifecycle::{Pass, holds_dead_letters, prepare_restore};
@@ -26,5 +28,5 @@ pub use receive::receive;
 pub(crate) use recent_keys::recent_keys;
 pub use redrive::{redrive, redrive_letter};
 pub use replace::{Content, Due, Revision, replace_job, replace_letter};
-pub use single_jobs::act_on_job;
+pub use single_jobs::{act_on_job, move_job};
 pub use watch::wait;

@@ -23,14 +23,32 @@ pub async fn receive(
     lease_ms: Option<u64>,
 ) -> Result<Received, QueueError> {
     let duration = queue.lease(lease_ms)?;
-    let wanted = new_lease(queue, jobs_max, duration.min(FIRST_LEASE_MAX));
-    let mut jobs = match ready {
+    let wanted = first_lease(queue, jobs_max, duration);
+    let jobs = match ready {
         Some(partitions) => match ask_each_leader(queue, partitions, wanted).await {
             Err(LeaderError::NoLeader) => Vec::new(),
             other => other?,
         },
         None => lease(queue, &queue.partitions(), wanted).await?,
     };
+    confirm(queue, jobs, duration).await
+}
+
+/// What a worker that wants a lease of this duration asks for first.
+pub(super) fn first_lease(
+    queue: &Queue<'_, op::Read>,
+    jobs_max: usize,
+    duration: Duration,
+) -> Lease {
+    new_lease(queue, jobs_max, duration.min(FIRST_LEASE_MAX))
+}
+
+/// Gives the jobs of a first lease their whole duration.
+pub(super) async fn confirm(
+    queue: &Queue<'_, op::Read>,
+    mut jobs: Vec<LeasedJob>,
+    duration: Duration,
+) -> Result<Received, QueueError> {
     if let Some(held) = queue.held_jobs {
         held.record_delivery(jobs.len() as u64, duration);
     }
@@ -83,7 +101,7 @@ pub(super) async fn lease(
         .await
 }
 
-async fn ask_each_leader(
+pub(super) async fn ask_each_leader(
     queue: &Queue<'_, op::Read>,
     mut partitions: Vec<i32>,
     wanted: Lease,

@@ -28,7 +28,11 @@ pub(super) async fn resend(
             batches: [(partition, batch.clone())],
             wait: LEADER_WAIT_MAX,
         };
-        context.append(leader, append).await.map_err(queue_error)
+        context
+            .append(leader, append)
+            .await
+            .map(drop)
+            .map_err(queue_error)
     };
     let deadline = context.node.deadline(LEADER_WAIT_MAX);
     Attempts::new(Effect::Cumulative)

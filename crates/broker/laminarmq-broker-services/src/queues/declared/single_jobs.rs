@@ -1,7 +1,8 @@
-//! Shows a job, cancels it or lets it run now. A cancellation by an id takes all jobs with that id.
+//! Shows a job, cancels it, moves it or lets it run now. A cancellation by an id takes all jobs with that id.
 
 use super::id_search::{self, Matches};
 use super::queue::Queue;
+use super::replace::{Due, Revision, replace_job};
 use crate::RequestContext;
 use crate::queues::limits::CANCEL_TIME_MAX;
 use crate::security::access::{Topic, op};
@@ -47,6 +48,25 @@ pub async fn act_on_job(
             Box::pin(act_on_job(context, name, &job, action)).await
         }
     }
+}
+
+/// Replaces a job that waits with one that is due at this time, in milliseconds since the Unix epoch. Returns that job.
+pub async fn move_job(
+    context: RequestContext<'_>,
+    name: &str,
+    job: &JobSelector,
+    due_ms: i64,
+) -> Result<JobId, QueueError> {
+    let job = match job {
+        JobSelector::At(job) => *job,
+        JobSelector::SentAs(id) => one_with(&Queue::open(context, op::Read, name)?, id).await?,
+    };
+    let is_due = due_ms <= context.node.time.for_queues().wall_ms;
+    let revision = Revision {
+        content: None,
+        due: if is_due { Due::Now } else { Due::At(due_ms) },
+    };
+    replace_job(context, name, job, revision).await
 }
 
 fn check(queue: &Queue<'_, op::Read>, action: JobAction) -> Result<(), QueueError> {
@@ -95,7 +115,7 @@ async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueE
     {
         return Ok(*job);
     }
-    let unfinished = id_search::unfinished(queue, id, began).await;
+    let unfinished = id_search::unfinished(queue, id, began, recent.cover_window(queue)).await;
     if unfinished.jobs.is_empty() {
         recent.join(unfinished).only()
     } else {
@@ -122,11 +142,12 @@ async fn cancel_all(
         search_error: None,
     };
     let recent = id_search::recent(queue, queue.partitions(), id).await?;
+    let skips_window = recent.cover_window(queue);
     cancelling.cancel(queue, recent, &record_change).await;
     if action.removed_ids() == Some(RemovedIds::Free) {
         cancelling.all.id_kept_by = cancelling.finished;
     }
-    let older = id_search::unfinished(queue, id, began).await;
+    let older = id_search::unfinished(queue, id, began, skips_window).await;
     cancelling.cancel(queue, older, &record_change).await;
     cancelling.report()
 }

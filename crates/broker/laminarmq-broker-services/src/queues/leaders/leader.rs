@@ -1,12 +1,14 @@
 //! Serves a request in partitions that this node leads.
 
-use super::local::{LocalGroup, log_offset};
+use super::explanation::explain;
+use super::local::{LocalGroup, leader_error, log_offset};
 use super::problems::problems;
 use super::reading::{Extracted, Omission, read, report, report_cancelled};
 use super::search::search;
 use super::waiting::wait;
 use crate::NodeContext;
 use crate::queues::limits::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
+use crate::queues::schedules::leader::Home;
 use laminarmq_control::queues::shares::{
     Change, LeaderError, Lease, LeaseOutcome, PartitionAction, RefusedOutcome, ShareAction,
     ShareAnswer, ShareRequest,
@@ -17,7 +19,7 @@ use laminarmq_replica::Offset;
 use laminarmq_replica::queues::IdHash;
 use laminarmq_shard::queues::{
     Acknowledgement, Acquire, AcquireMode, Amount, Answer, Atomicity, Hold, Holder, Listing,
-    Progress, Request, Stale,
+    Progress, Request, Scope, Stale,
 };
 use laminarmq_types::queues::limits::LEASE_MAX;
 use std::ops::Range;
@@ -43,20 +45,57 @@ async fn serve_partition(
     partition: i32,
     action: PartitionAction,
 ) -> Result<ShareAnswer, LeaderError> {
-    if let PartitionAction::Search { id, from } = action {
-        let searched = search(group, partition, id, log_offset(from)).await;
-        return searched.map(ShareAnswer::Searched);
-    }
-    let request = request_for(action);
+    let home = Home {
+        node: group.node,
+        image: group.service.image,
+        queue: group.topic,
+    };
+    Ok(match action {
+        PartitionAction::Search {
+            id,
+            from,
+            skips_window,
+        } => {
+            let scope = if skips_window {
+                Scope::Unlisted
+            } else {
+                Scope::All
+            };
+            ShareAnswer::Searched(search(group, partition, id, log_offset(from), scope).await?)
+        }
+        PartitionAction::ReadSchedules(names) => {
+            ShareAnswer::Schedules(Box::pin(home.states(&names)).await.map_err(leader_error)?)
+        }
+        PartitionAction::RunSchedule(name, schedule) => {
+            let running = (group.node.queues.schedules).run(group.topic.topic.id, &name, schedule);
+            let offset = running.await.map_err(leader_error)?;
+            ShareAnswer::Found(Some(offset.get().cast_signed()))
+        }
+        other => ask_dispatcher(group, partition, request_for(other)).await?,
+    })
+}
+
+async fn ask_dispatcher(
+    group: &LocalGroup<'_>,
+    partition: i32,
+    request: Request,
+) -> Result<ShareAnswer, LeaderError> {
     let outcomes = match &request {
         Request::Acknowledge(list, _) => list.iter().map(|given| given.outcome).collect(),
         _ => Vec::new(),
     };
     Ok(match group.ask(partition, request).await? {
-        Answer::Job(Ok(job)) => ShareAnswer::Job(Ok(report(group, partition, job).await?)),
+        Answer::Job(Ok(job)) => {
+            ShareAnswer::Job(Ok(Box::new(report(group, partition, job).await?)))
+        }
+        Answer::Shown(job, standing) => {
+            let mut report = report(group, partition, job).await?;
+            report.explanation = explain(group, partition, report.job.state, standing);
+            ShareAnswer::Job(Ok(Box::new(report)))
+        }
         Answer::Job(Err(refusal)) => ShareAnswer::Job(Err(refusal)),
         Answer::Cancelled(cancelled) => {
-            ShareAnswer::Job(Ok(report_cancelled(partition, &cancelled)))
+            ShareAnswer::Job(Ok(Box::new(report_cancelled(partition, &cancelled))))
         }
         Answer::Purged(id_count @ 1..) => ShareAnswer::Purged(id_count),
         Answer::Found(offset) => {
@@ -75,7 +114,12 @@ async fn serve_partition(
         Answer::Progress(Some(progress)) => ShareAnswer::Progress(Some(
             describe(group, partition, &progress).ok_or(LeaderError::NoLeader)?,
         )),
-        Answer::Groups(_) | Answer::Mirror(_) | Answer::Candidates(_) => {
+        Answer::Groups(_)
+        | Answer::Mirror(_)
+        | Answer::Candidates(_)
+        | Answer::Details(_)
+        | Answer::ScheduleKeys(_)
+        | Answer::Schedules(_) => {
             unreachable!("the answer matches its request")
         }
     })
@@ -96,16 +140,29 @@ fn request_for(action: PartitionAction) -> Request {
         PartitionAction::Peek { jobs_max } => {
             Request::List(Listing::Unfinished, amount(jobs_max, 0))
         }
-        PartitionAction::Acknowledge(outcomes) => acknowledge_request(&outcomes, &[]),
-        PartitionAction::Report(outcomes, reasons) => acknowledge_request(&outcomes, &reasons),
+        PartitionAction::Acknowledge(outcomes) => acknowledge_request(&outcomes, &[], &[]),
+        PartitionAction::Report(outcomes, reasons) => acknowledge_request(&outcomes, &reasons, &[]),
+        PartitionAction::ReportDetails(outcomes, reasons, details) => {
+            acknowledge_request(&outcomes, &reasons, &details)
+        }
         PartitionAction::Job(offset, action) => Request::Job(log_offset(offset), action),
         PartitionAction::FindId(id) => Request::FindId(IdHash::of(id.as_bytes())),
         PartitionAction::FindReplacement(producer) => Request::FindReplacement(producer),
-        PartitionAction::Search { .. } => unreachable!("a search takes many requests"),
+        PartitionAction::Search { .. }
+        | PartitionAction::ReadSchedules(_)
+        | PartitionAction::RunSchedule(..) => {
+            unreachable!("these are no single requests to a dispatcher")
+        }
     }
 }
 
-fn acknowledge_request(outcomes: &[LeaseOutcome], reasons: &[Option<String>]) -> Request {
+fn acknowledge_request(
+    outcomes: &[LeaseOutcome],
+    reasons: &[Option<String>],
+    details: &[Option<String>],
+) -> Request {
+    let text_at =
+        |texts: &[Option<String>], index: usize| Some(texts.get(index)?.as_deref()?.into());
     let converted = outcomes
         .iter()
         .enumerate()
@@ -113,10 +170,8 @@ fn acknowledge_request(outcomes: &[LeaseOutcome], reasons: &[Option<String>]) ->
             holder: Holder(given.holder),
             offsets: only(log_offset(given.offset)),
             outcome: given.outcome,
-            reason: reasons
-                .get(index)
-                .and_then(Option::as_deref)
-                .map(Into::into),
+            reason: text_at(reasons, index),
+            detail: text_at(details, index),
         });
     Request::Acknowledge(converted.collect(), Atomicity::Each)
 }
@@ -236,6 +291,7 @@ async fn lease_partition(
         outcome,
         reason: matches!(outcome, Outcome::Release { .. })
             .then(|| "it is too large for the HTTP API and the command line".into()),
+        detail: None,
     };
     let unsent: Vec<_> = match &extracted {
         Ok(extracted) => extracted

@@ -1,5 +1,6 @@
 //! The state of share groups in partitions, from any node. It acts as the broker: its callers authorize their clients.
 
+mod explanation;
 mod leader;
 mod local;
 mod problems;

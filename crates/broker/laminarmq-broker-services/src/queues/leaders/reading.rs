@@ -7,7 +7,7 @@ use bytes::Bytes;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_control::queues::shares::LeaderError;
-use laminarmq_control::queues::{Cancellation, Job, JobReport};
+use laminarmq_control::queues::{Cancellation, Explanation, Job, JobReport};
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, Header, Record};
 use laminarmq_replica::{FetchPlan, Offset};
@@ -144,6 +144,7 @@ pub(super) async fn report(
         job: whole.unwrap_or_else(|| without_record(partition, &run)),
         cancellation: None,
         replaced_by: None,
+        explanation: Explanation::default(),
     })
 }
 
@@ -159,6 +160,7 @@ pub(super) fn report_cancelled(partition: i32, cancelled: &Cancelled) -> JobRepo
         has_record: false,
         cancellation: Some(cancellation),
         replaced_by: None,
+        explanation: Explanation::default(),
     }
 }
 

@@ -9,17 +9,18 @@ use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::{Attempts, Effect, RelayError};
 use laminarmq_broker_node::limits::api::NODE_WAIT_MAX;
 use laminarmq_control::queues::shares::{
-    Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, Searched, ShareAction,
-    ShareAnswer, ShareRequest,
+    Change, LeaderError, LeaseOutcome, PartitionAction, RefusedOutcome, ScheduleState, Searched,
+    ShareAction, ShareAnswer, ShareRequest,
 };
 use laminarmq_control::queues::{
     Job, JobAction, JobRefusal, JobReport, PartitionProgress, QueueError, share_response,
 };
 use laminarmq_kafka::Uuid;
+use laminarmq_types::queues::schedules::Schedule;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A partition, wherever its leader is. Each request is safe to repeat, and is repeated while the leader changes.
+/// A partition, wherever its leader is. A request is repeated while the leader changes, as far as that is safe.
 #[derive(Clone, Copy)]
 pub(crate) struct SharePartition<'a> {
     pub(crate) node: &'a NodeContext,
@@ -74,7 +75,7 @@ impl SharePartition<'_> {
             .ask(group, PartitionAction::Job(offset, action))
             .await?
         {
-            ShareAnswer::Job(result) => Ok(result?),
+            ShareAnswer::Job(result) => Ok(*result?),
             _ => Err(LeaderError::Unconfirmed.into()),
         }
     }
@@ -109,10 +110,18 @@ impl SharePartition<'_> {
         group: &str,
         id: &str,
         from: i64,
+        skips_window: bool,
     ) -> Result<Searched, LeaderError> {
         let id = id.to_owned();
         match self
-            .ask(group, PartitionAction::Search { id, from })
+            .ask(
+                group,
+                PartitionAction::Search {
+                    id,
+                    from,
+                    skips_window,
+                },
+            )
             .await?
         {
             ShareAnswer::Searched(searched) => Ok(searched),
@@ -126,9 +135,12 @@ impl SharePartition<'_> {
         group: &str,
         acknowledgements: Vec<LeaseOutcome>,
         reasons: Vec<Option<String>>,
+        details: Vec<Option<String>>,
     ) -> Result<Vec<Result<(), RefusedOutcome>>, LeaderError> {
         let count = acknowledgements.len();
-        let action = if reasons.iter().any(Option::is_some) {
+        let action = if details.iter().any(Option::is_some) {
+            PartitionAction::ReportDetails(acknowledgements, reasons, details)
+        } else if reasons.iter().any(Option::is_some) {
             PartitionAction::Report(acknowledgements, reasons)
         } else {
             PartitionAction::Acknowledge(acknowledgements)
@@ -139,7 +151,41 @@ impl SharePartition<'_> {
         }
     }
 
+    /// Returns a state for each name.
+    pub(crate) async fn read_schedules(
+        self,
+        queue: &str,
+        names: Vec<String>,
+    ) -> Result<Vec<ScheduleState>, LeaderError> {
+        let count = names.len();
+        match self
+            .ask(queue, PartitionAction::ReadSchedules(names))
+            .await?
+        {
+            ShareAnswer::Schedules(states) if states.len() == count => Ok(states),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
+    /// Returns the offset of the new job.
+    pub(crate) async fn run_schedule(
+        self,
+        queue: &str,
+        name: &str,
+        schedule: &Schedule,
+    ) -> Result<i64, LeaderError> {
+        let action = PartitionAction::RunSchedule(name.to_owned(), Box::new(schedule.clone()));
+        match self.ask(queue, action).await? {
+            ShareAnswer::Found(Some(offset)) => Ok(offset),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
     async fn ask(self, group: &str, action: PartitionAction) -> Result<ShareAnswer, LeaderError> {
+        let effect = match action {
+            PartitionAction::RunSchedule(..) => Effect::Cumulative,
+            _ => Effect::Idempotent,
+        };
         let request = ShareRequest {
             topic_id: self.topic.0,
             group: group.to_owned(),
@@ -156,7 +202,7 @@ impl SharePartition<'_> {
                 result => result,
             }
         };
-        let mut attempts = Attempts::new(Effect::Idempotent);
+        let mut attempts = Attempts::new(effect);
         match attempts.run(deadline, attempt).await {
             Ok(answer) => with_earlier(&attempts, answer),
             // No attempt has an effect that outlasts its partition.

@@ -9,7 +9,7 @@ use laminarmq_control::queues::{JobAction, JobState};
 use laminarmq_kafka::batch::{BatchError, records};
 use laminarmq_replica::Offset;
 use laminarmq_shard::queues::records::STORED;
-use laminarmq_shard::queues::{Answer, Candidates, Request};
+use laminarmq_shard::queues::{Answer, Candidates, Request, Scope};
 use laminarmq_types::queues::ids;
 use std::ops::Range;
 
@@ -19,6 +19,7 @@ pub(super) async fn search(
     partition: i32,
     id: String,
     mut from: Offset,
+    scope: Scope,
 ) -> Result<Searched, LeaderError> {
     let clock = &group.node.env;
     let deadline = clock.monotonic() + SEARCH_STEP;
@@ -26,8 +27,9 @@ pub(super) async fn search(
     let mut found = Searched::default();
     let is_over =
         |found: &Searched| clock.monotonic() >= deadline || found.offsets.len() >= JOBS_MAX;
-    while let Answer::Candidates(Some(next)) =
-        group.ask(partition, Request::Candidates(from)).await?
+    while let Answer::Candidates(Some(next)) = group
+        .ask(partition, Request::Candidates(from, scope))
+        .await?
     {
         let Candidates {
             offsets,
@@ -89,5 +91,5 @@ async fn is_unfinished(
     let answer = group
         .ask(partition, Request::Job(offset, JobAction::Show))
         .await?;
-    Ok(matches!(answer, Answer::Job(Ok(job)) if job.runs[0].state != JobState::Finished))
+    Ok(matches!(answer, Answer::Shown(job, _) if job.runs[0].state != JobState::Finished))
 }

@@ -12,12 +12,15 @@ use crate::{Caller, NodeContext, RequestContext};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use laminarmq::FileEnv;
 use laminarmq_broker_engine::shards::QueueObserver;
+use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_coordinator::groups::OffsetKey;
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::DeadLetterRoute;
-use laminarmq_shard::queues::letter_batches::{self, DEAD_LETTERS_PER_MOVE};
+use laminarmq_replica::Offset;
+use laminarmq_shard::queues::letter_batches::{self, DEAD_LETTERS_PER_MOVE, Details};
 use laminarmq_shard::queues::{Answer, Jobs, Listing, Request};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::METADATA_GROUP;
@@ -140,6 +143,7 @@ async fn move_some(
         .service()
         .download_jobs(&mut jobs, std::future::pending());
     downloading.await?;
+    let details = read_details(from, group, &mut jobs).await?;
     let Jobs { runs, reads } = jobs;
     let mut stored = from.service().read_jobs(reads).await?;
     let topic = from.topic_name().to_owned();
@@ -161,7 +165,7 @@ async fn move_some(
             group: &name,
             content,
         };
-        letter_batches::build(&source, &stored, &runs, batch_bytes_max, now_ms)
+        letter_batches::build(&source, &stored, &runs, &details, batch_bytes_max, now_ms)
     });
     let mut result = Ok(());
     for letters in building
@@ -175,10 +179,11 @@ async fn move_some(
             ));
             continue;
         }
-        append(from, to, letters.batch)
+        let first_letter = append(from, to, letters.batch)
             .await
             .map_err(|why| MoveError::NotStored(route.topic.clone(), why))?;
-        from.ask(group, Request::Archive(letters.jobs)).await?;
+        from.ask(group, Request::Archive(letters.jobs, first_letter))
+            .await?;
         // There may be more.
         from.node
             .queues
@@ -188,9 +193,29 @@ async fn move_some(
     result
 }
 
-/// Succeeds once the batch is committed. It has no sequence number: a source that has lost its end would use one twice, and the
+async fn read_details(
+    from: LocalPartition<'_>,
+    group: &Arc<str>,
+    jobs: &mut Jobs<FileEnv>,
+) -> Result<Details, ShardError> {
+    let entries = letter_batches::limit_details(jobs);
+    if entries.is_empty() {
+        return Ok(Details::new());
+    }
+    let Answer::Details(plans) = from.ask(group, Request::Details(entries)).await? else {
+        unreachable!("the answer matches its request");
+    };
+    let reading = blocking(move || letter_batches::read_details(plans));
+    reading.await.ok_or(ShardError::Closing)
+}
+
+/// Returns the partition and the offset of the first letter, once the batch is committed. It has no sequence number: a source that has lost its end would use one twice, and the
 /// destination would then confirm a letter without storing it.
-async fn append(from: LocalPartition<'_>, to: &TopicImage, batch: Bytes) -> Result<(), String> {
+async fn append(
+    from: LocalPartition<'_>,
+    to: &TopicImage,
+    batch: Bytes,
+) -> Result<(u32, Offset), String> {
     let context = RequestContext::new(from.node, &Caller::RELAYED_BROKER)
         .with_client_id(Some("laminarmq-dead-letters"));
     let number = from.number.unsigned_abs() as usize % to.topic.partitions.len();
@@ -203,7 +228,11 @@ async fn append(from: LocalPartition<'_>, to: &TopicImage, batch: Bytes) -> Resu
         wait: DEAD_LETTER_WAIT_MAX,
     };
     let appended = context.append(leader, append).await;
-    appended.map_err(|error| explain(error, leader))
+    let stored = appended.map_err(|error| explain(error, leader))?;
+    Ok((
+        number.unsigned_abs(),
+        Offset(stored.base_offset.unsigned_abs()),
+    ))
 }
 
 fn explain(error: AppendError, leader: i32) -> String {

@@ -1,13 +1,14 @@
 //! Copies partitions from a restore point, with shared downloads.
 
-use super::ledgers;
 use super::target::Target;
+use super::{ledgers, schedules};
 use crate::NodeContext;
 use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::{ImportState, ImportStep, InvalidSource, Pass, SourceLog};
 use laminarmq_replica::{LogIndex, Offset};
+use laminarmq_types::ShardError;
 use laminarmq_types::transactions::SavedDecisions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +33,9 @@ pub(super) async fn partitions(
         node.topic_restores
             .with(topic.topic.id, |state| state.copied.insert(number));
     };
+    if numbers.contains(&schedules::PARTITION_NUMBER) {
+        schedules::restore(node, archive, topic).await?;
+    }
     let mut copies = BTreeMap::new();
     for &number in numbers {
         let group = topic.topic.partitions[number].group;
@@ -73,21 +77,17 @@ pub(super) async fn partitions(
                 .await?;
         }
         for (group, mut copy) in std::mem::take(&mut copies) {
-            let Pass::Last(old, ids) = copy.end_pass().await? else {
+            let Pass::Last(old, ids, positions) = copy.end_pass().await? else {
                 copies.insert(group, copy);
                 continue;
             };
-            copy.target
-                .skip_to(copy.end, copy.source.bookmark())
-                .await?;
+            (copy.target.skip_to(copy.end, copy.source.bookmark())).await?;
             copy.target.flush(copy.source.bookmark()).await?;
-            ledgers::restore(archive, group, old, topic, &copy.target).await?;
+            let level = node.image().level();
+            ledgers::restore(archive, group, old, topic, &copy.target, level).await?;
             ledgers::restore_ids(&ids, &copy.target).await?;
-            if let Some(tier) = archive.tier(copy.number) {
-                let step = ImportStep::Tier(Arc::clone(tier));
-                copy.target.commit(step).await?;
-            }
-            copy.target.commit(ImportStep::Finish).await?;
+            schedules::restore_positions(&positions, &copy.target, level).await?;
+            copy.finish().await?;
             mark_copied(copy.number);
         }
     }
@@ -109,6 +109,13 @@ impl PartitionCopy<'_> {
             self.target.add(batch, self.source.bookmark()).await?;
         }
         Ok(self.target.flush(self.source.bookmark()).await?)
+    }
+
+    async fn finish(&self) -> Result<(), ShardError> {
+        if let Some(tier) = self.archive.tier(self.number) {
+            (self.target.commit(ImportStep::Tier(Arc::clone(tier)))).await?;
+        }
+        self.target.commit(ImportStep::Finish).await
     }
 
     async fn end_pass(&mut self) -> Result<Pass, RestoreError> {

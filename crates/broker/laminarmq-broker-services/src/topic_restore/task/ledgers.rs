@@ -5,9 +5,10 @@ use crate::topic_restore::{Archive, RestoreError};
 use laminarmq_backup::Entry;
 use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
-use laminarmq_replica::queues::{Amendment, Change, DueJob, JobIds, Ledger, Update};
+use laminarmq_replica::queues::{Amendment, Change, DueJob, Endings, JobIds, Ledger, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
+use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub(super) async fn restore(
     mut ledgers: Ledgers,
     topic: &TopicImage,
     target: &Target<'_>,
+    level: FeatureLevel,
 ) -> Result<(), RestoreError> {
     if topic.settings.queue.is_declared {
         let name = topic.topic.name.as_str();
@@ -38,8 +40,10 @@ pub(super) async fn restore(
             notes: ledger
                 .notes
                 .iter()
-                .map(|(offset, note)| (*offset, Some(note.clone())))
+                .map(|(offset, note)| (*offset, Some(note.copied())))
                 .collect(),
+            endings: (Endings::NONE.changes_to(&ledger.endings))
+                .filter(|_| level.has(Feature::JobEndings)),
             ..Amendment::default()
         };
         update(target, group, Change::Start(ledger.cursor)).await?;

@@ -6,6 +6,7 @@
 
 mod copy;
 mod ledgers;
+mod schedules;
 mod target;
 
 use crate::NodeContext;

@@ -9,8 +9,8 @@ use super::values::{
 };
 use super::{BACKUP_ENABLE, CleanupPolicy, SchemaValidation, TimestampType};
 use crate::queues::settings::{
-    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES, QUEUE_HELD_MAX,
-    QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PAUSED,
+    DEAD_LETTERS_ENABLE, QUEUE_BURST, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_FORMER_NAMES,
+    QUEUE_HELD_MAX, QUEUE_ID_WINDOW, QUEUE_ORDER, QUEUE_PAUSED, QUEUE_PAUSED_UNTIL, QUEUE_RATE,
 };
 use crate::tiering::settings::{DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE};
 use laminarmq_replica::Flush;
@@ -371,6 +371,16 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         "Whether a new segment is allocated at its full size. Has no effect: segments grow as records are written.",
     ),
     Setting {
+        name: QUEUE_BURST,
+        node_name: "",
+        value_type: ValueType::Int,
+        documentation: "Number of deliveries that a queue with a rate saves up while it is idle.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.burst().to_string(),
+            set: |settings, value| settings.queue.set_burst(value),
+        },
+    },
+    Setting {
         name: QUEUE_DELAY_MAX,
         node_name: "",
         value_type: ValueType::Long,
@@ -464,6 +474,26 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         rule: Rule::Field {
             get: |settings| settings.queue.is_paused.to_string(),
             set: |settings, value| settings.queue.set_paused(value),
+        },
+    },
+    Setting {
+        name: QUEUE_PAUSED_UNTIL,
+        node_name: "",
+        value_type: ValueType::Long,
+        documentation: "Time before which a queue delivers no jobs, in milliseconds since 1970.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.paused_until_ms.to_string(),
+            set: |settings, value| settings.queue.set_paused_until(value),
+        },
+    },
+    Setting {
+        name: QUEUE_RATE,
+        node_name: "",
+        value_type: ValueType::String,
+        documentation: "Maximum rate of the deliveries of a queue with one partition, such as 10/s or 100/m. 0: no limit.",
+        rule: Rule::Field {
+            get: |settings| settings.queue.rate.to_string(),
+            set: |settings, value| settings.queue.set_rate(value),
         },
     },
     stored(

@@ -7,6 +7,7 @@ use laminarmq_broker::control::backup::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
 use laminarmq_broker::control::losses::{ConfigChange, ConfigTarget};
 use laminarmq_broker::control::mirrors::MirrorRequest;
+use laminarmq_broker::control::queues::schedules::ScheduleAction;
 use laminarmq_broker::control::queues::{
     DeadLetters, JobAction, JobSelector, NewQueue, PurgeBounds, QueueAction, QueueRequest,
     RemovedIds,
@@ -27,6 +28,8 @@ use serde_json::Value;
 enum Needs {
     Right(Right),
     TopicAndGroup(Operation),
+    /// The rights of a sender and of a worker.
+    ToMoveJob,
     Login,
     /// No ACL allows it.
     NodeKey,
@@ -69,9 +72,13 @@ fn needs(request: &Request) -> Needs {
             QueueAction::Find
             | QueueAction::Partitioner
             | QueueAction::Time
+            | QueueAction::Schedule(_, ScheduleAction::Describe)
             | QueueAction::Alter(_) => (Describe, Topic),
             QueueAction::Delete(_) => (Delete, Topic),
-            QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) => (Write, Topic),
+            QueueAction::Redrive { .. }
+            | QueueAction::RedriveLetter(_)
+            | QueueAction::Schedule(..) => (Write, Topic),
+            QueueAction::Move(..) => return Needs::ToMoveJob,
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
             QueueAction::Wait { .. }
             | QueueAction::Receive { .. }
@@ -81,13 +88,17 @@ fn needs(request: &Request) -> Needs {
             | QueueAction::PurgeBefore(..)
             | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
         },
+        Request::Queue(QueueRequest::Receive { .. } | QueueRequest::Wait { .. }) => {
+            return Needs::TopicAndGroup(Read);
+        }
+        Request::Queue(QueueRequest::Schedules { queue: Some(_), .. }) => (Describe, Topic),
         Request::Discard { .. } => (Delete, Topic),
         Request::Usage(request) => return needs_for_usage(request),
         Request::EndSession { .. }
         | Request::ApiAddress
         | Request::ChosenConfigs { .. }
         | Request::Backup(BackupRequest::SuspendedTopics | BackupRequest::MissedPoints { .. })
-        | Request::Queue(QueueRequest::List { .. })
+        | Request::Queue(QueueRequest::List { .. } | QueueRequest::Schedules { queue: None, .. })
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: None, ..
@@ -289,12 +300,34 @@ fn queue_requests() -> Vec<Request> {
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
         QueueAction::Redrive { cursor: None },
+        QueueAction::Move(JobSelector::At("0-0".parse().expect("a job")), 0),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::Describe),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::HandOver),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::Resume),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::Run),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::Delete),
         QueueAction::Delete(DeadLetters::Keep),
     ];
     let mut requests = Vec::from(
         actions.map(|action| Request::Queue(QueueRequest::On(SECRET.to_owned(), action))),
     );
-    requests.push(Request::Queue(QueueRequest::List { after: None }));
+    let queues = || SECRET.parse().expect("a queue");
+    let schedules = |queue| QueueRequest::Schedules { queue, after: None };
+    let of_several = [
+        QueueRequest::List { after: None },
+        QueueRequest::Wait {
+            queues: queues(),
+            wait_ms: 0,
+        },
+        QueueRequest::Receive {
+            queues: queues(),
+            jobs_max: 1,
+            lease_ms: None,
+        },
+        schedules(None),
+        schedules(Some(SECRET.to_owned())),
+    ];
+    requests.extend(of_several.map(Request::Queue));
     requests.push(Request::Share(ShareRequest {
         topic_id: [1; 16],
         group: SECRET.to_owned(),
@@ -363,6 +396,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
         let rights = match needs(&request) {
             Needs::Right(right) => vec![right],
             Needs::TopicAndGroup(operation) => vec![(operation, Topic), (operation, Group)],
+            Needs::ToMoveJob => vec![(Write, Topic), (Read, Topic), (Read, Group)],
             Needs::Login => Vec::new(),
             Needs::NodeKey => {
                 assert!(
