@@ -5,10 +5,14 @@ use laminarmq_broker_node::base::budget::Turns;
 
 use laminarmq_broker_node::limits::api::{HEALTH_CHECKS_MAX, REMOTE_WAITS_MAX};
 use laminarmq_broker_services::NodeContext;
+use laminarmq_kafka::Uuid;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Semaphore;
+
+/// Topics share a counter by the chance of their ids.
+const TURN_COUNTERS: usize = 4096;
 
 pub(super) struct Shared {
     pub(super) node: Arc<NodeContext>,
@@ -16,8 +20,9 @@ pub(super) struct Shared {
     pub(super) health_checks: Turns,
     pub(super) remote_waits: Semaphore,
     pub(super) tails: Tails,
-    /// Counts the appends that may go to any partition.
-    pub(super) turn: AtomicUsize,
+    /// Each counts the appends to its topics that may go to any partition. With one counter, a client that alternates between
+    /// two topics would reach only every second partition.
+    turns: Box<[AtomicUsize]>,
 }
 
 impl Shared {
@@ -27,7 +32,14 @@ impl Shared {
             health_checks: Turns::new(HEALTH_CHECKS_MAX),
             remote_waits: Semaphore::new(REMOTE_WAITS_MAX),
             tails: Tails::default(),
-            turn: AtomicUsize::new(0),
+            turns: (0..TURN_COUNTERS).map(|_| AtomicUsize::new(0)).collect(),
         }
+    }
+
+    /// The number of the next append to a topic.
+    pub(super) fn next_turn(&self, topic: Uuid) -> usize {
+        let [.., high, low] = topic.0;
+        let index = usize::from(u16::from_be_bytes([high, low])) % TURN_COUNTERS;
+        self.turns[index].fetch_add(1, Ordering::Relaxed)
     }
 }

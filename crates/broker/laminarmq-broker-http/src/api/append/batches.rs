@@ -10,10 +10,10 @@ use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::TimestampType;
 use laminarmq_query::is_in_seconds;
+use laminarmq_types::features::Feature;
 use laminarmq_types::queues::partitioning::partitioner_in;
 use siphasher::sip::SipHasher24;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 /// A producer id of Kafka's protocol stands for this many sequences, as a power of 2.
 const EPOCH_BITS: u32 = 14;
@@ -75,8 +75,10 @@ pub(super) struct Sorted {
 pub(super) struct Batches<'a> {
     topic: &'a TopicImage,
     sequence: Option<Sequence>,
-    /// Selects the partition of the records without a key.
+    /// Selects the partition of the next record without a key.
     turn: usize,
+    /// The partitions that take those records in turn. Empty: one partition takes all of them.
+    rotation: Vec<usize>,
     partitioner: Partitioner,
     builders: BTreeMap<i32, BatchBuilder>,
     /// The partition of each record, and its number in that batch.
@@ -92,12 +94,39 @@ impl<'a> Batches<'a> {
             topic,
             sequence,
             turn,
+            rotation: Vec::new(),
             partitioner: partitioner_in(&topic.topic.settings).unwrap_or_default(),
             builders: BTreeMap::new(),
             places: Vec::new(),
             bytes: 0,
             now_ms: call.node().time.now().stamp_ms,
         }
+    }
+
+    /// Spreads the records without a key over the partitions, each of which has only its part of a queue's limit on held jobs.
+    pub(super) fn spread(&mut self, call: &Call) {
+        let all = 0..self.topic.topic.partitions.len();
+        if self.sequence.is_none() {
+            self.rotation = all
+                .filter(|index| has_leader(call, self.topic, *index))
+                .collect();
+        } else if call.node().image().level().has(Feature::QueuePacing) {
+            // A repetition must have the same batches, so no node may be left that does not spread them.
+            self.rotation = all.collect();
+        }
+    }
+
+    fn partition_for(&mut self, key: Option<&[u8]>) -> i32 {
+        let count = self.topic.topic.partitions.len();
+        let index = match (key, self.turn.checked_rem(self.rotation.len())) {
+            (Some(key), _) => self.partitioner.partition(key, count),
+            (None, None) => self.turn % count,
+            (None, Some(place)) => {
+                self.turn = place + 1;
+                self.rotation[place]
+            }
+        };
+        i32::try_from(index).expect("a partition")
     }
 
     /// Each record gets `shared` before its own headers.
@@ -149,14 +178,7 @@ impl<'a> Batches<'a> {
     }
 
     fn push(&mut self, partition: Option<i32>, record: &NewRecord<'_>) -> Result<(), Problem> {
-        let count = self.topic.topic.partitions.len();
-        let chosen = || {
-            i32::try_from(record.key.map_or(self.turn % count, |key| {
-                self.partitioner.partition(key, count)
-            }))
-            .expect("a partition")
-        };
-        let partition = partition.unwrap_or_else(chosen);
+        let partition = partition.unwrap_or_else(|| self.partition_for(record.key));
         check_partition(self.topic, partition)?;
         self.check_timestamp(record.timestamp)?;
         let builder = self
@@ -199,17 +221,18 @@ impl<'a> Batches<'a> {
     }
 }
 
+fn has_leader(call: &Call, topic: &TopicImage, index: usize) -> bool {
+    i32::try_from(index).is_ok_and(|partition| call.leader(topic, partition).is_some())
+}
+
 /// The next of the partitions that have a leader. A repeatable request cannot choose in this way.
 fn turn_with_leader(call: &Call, topic: &TopicImage) -> usize {
     let count = topic.topic.partitions.len();
-    let turn = call.shared.turn.fetch_add(1, Ordering::Relaxed);
-    let has_leader = |index: &usize| {
-        i32::try_from(*index).is_ok_and(|partition| call.leader(topic, partition).is_some())
-    };
-    if has_leader(&(turn % count)) {
+    let turn = call.shared.next_turn(topic.topic.id);
+    if has_leader(call, topic, turn % count) {
         return turn;
     }
-    let led = Vec::from_iter((0..count).filter(has_leader));
+    let led = Vec::from_iter((0..count).filter(|index| has_leader(call, topic, *index)));
     (turn / count)
         .checked_rem(led.len())
         .map_or(turn, |index| led[index])

@@ -72,6 +72,9 @@ pub(super) struct Parameters {
     pub(crate) create: Option<bool>,
     /// Checks the records, and stores none.
     pub(crate) dry_run: Option<bool>,
+    /// Whether the records without a key go to the partitions in turn, instead of to one.
+    #[serde(skip)]
+    pub(crate) is_spread: bool,
 }
 
 impl Parameters {
@@ -247,6 +250,9 @@ pub(crate) async fn append(
     }
     let sort = |topic: &TopicImage| {
         let mut batches = Batches::new(call, topic, sequence);
+        if parameters.is_spread && drafts.len() > 1 {
+            batches.spread(call);
+        }
         batches.push_all(&drafts, &shared_headers)?;
         Ok(batches.finish())
     };

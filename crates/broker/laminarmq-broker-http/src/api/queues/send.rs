@@ -30,6 +30,7 @@ pub(in crate::api) struct Sending {
     id: Option<String>,
     /// Takes such an id from this field of each JSON value.
     id_field: Option<String>,
+    /// Without it, the key decides, and jobs without a key go to the partitions in turn.
     partition: Option<i32>,
     key: Option<String>,
     key_base64: Option<String>,
@@ -84,6 +85,7 @@ pub(in crate::api) async fn send(
         headers: sending.headers,
         encode: sending.encode,
         schema_message: sending.schema_message,
+        is_spread: true,
         ..Parameters::default()
     };
     let ids = IdSource::of(sending.id.clone(), sending.id_field.as_deref())?;
