@@ -267,6 +267,7 @@ impl Problem {
     pub(crate) fn of_queue(error: QueueError, detail: String) -> Self {
         let (status, code) = match error {
             QueueError::Unknown => (StatusCode::NOT_FOUND, "unknown_queue"),
+            QueueError::UnknownSchedule => (StatusCode::NOT_FOUND, "unknown_schedule"),
             QueueError::NotAQueue => (StatusCode::CONFLICT, "not_a_queue"),
             QueueError::Exists => (StatusCode::CONFLICT, "queue_exists"),
             QueueError::Job(JobRefusal::Unknown) => (StatusCode::NOT_FOUND, "unknown_job"),

@@ -1,6 +1,7 @@
 //! All operations of the API.
 
 use super::operation::Operation;
+use super::queues::schedules;
 use super::{
     acls, append, backup, configs, groups, health, history, import, mirrors, moves, nodes, offsets,
     permissions, queues, read, sessions, topics, transactions, trim, users,
@@ -17,6 +18,7 @@ pub(super) fn operations() -> Vec<Operation> {
     let parts = [
         of_topics(),
         of_queues(),
+        of_schedules(),
         of_groups(),
         of_cluster(),
         of_access(),
@@ -52,6 +54,7 @@ fn of_queues() -> Vec<Operation> {
     table! {
         POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => queues::send::send;
         POST "/v1/queues/{queue}/receive" receiveJobs "Lease jobs, or wait for one" => queues::receive;
+        POST "/v1/receive" receiveFromQueues "Lease jobs of the first of several queues that has some, or wait for one" => queues::receive_from_any;
         POST "/v1/queues/{queue}/leases/{receipt}/accept" acceptJob "Finish a job" => queues::accept;
         POST "/v1/queues/{queue}/leases/{receipt}/release" releaseJob "Return a job for a retry" => queues::release;
         POST "/v1/queues/{queue}/leases/{receipt}/reject" rejectJob "Move a job to the dead letters" => queues::reject;
@@ -59,7 +62,7 @@ fn of_queues() -> Vec<Operation> {
         POST "/v1/queues/{queue}/leases/{receipt}/extend" extendLease "Set the end of a lease" => queues::extend;
         POST "/v1/queues/{queue}/outcomes" acknowledgeJobs "Accept, release, reject or extend several jobs" => queues::acknowledge;
         GET "/v1/queues/{queue}/jobs" peekJobs "Show the oldest unfinished jobs, and take none" => queues::peek;
-        GET "/v1/queues/{queue}/jobs/{job}" getJob "Show one job" => queues::show;
+        GET "/v1/queues/{queue}/jobs/{job}" getJob "Show one job, and why it waits or how it has ended" => queues::show;
         DELETE "/v1/queues/{queue}/jobs/{job}" cancelJob "Cancel a job that no worker holds" => queues::cancel;
         POST "/v1/queues/{queue}/jobs/{job}/run" runJob "End the delay of a job" => queues::run_now;
         POST "/v1/queues/{queue}/jobs/{job}/replace" replaceJob "Change the content or the due time of a job" => queues::replace_job;
@@ -69,12 +72,25 @@ fn of_queues() -> Vec<Operation> {
         POST "/v1/queues" createQueue "Create a queue, and one for its dead letters" => queues::create;
         GET "/v1/queues/{queue}" getQueue "Describe a queue" => queues::describe;
         PATCH "/v1/queues/{queue}" changeQueue "Change the limits and times of a queue" => queues::alter;
-        POST "/v1/queues/{queue}/pause" pauseQueue "Stop delivering jobs" => queues::pause;
+        POST "/v1/queues/{queue}/pause" pauseQueue "Stop delivering jobs, for a time or until the queue is resumed" => queues::pause;
         POST "/v1/queues/{queue}/resume" resumeQueue "Deliver jobs again" => queues::resume;
         DELETE "/v1/queues/{queue}" deleteQueue "Delete a queue with its jobs and dead letters" => queues::delete;
         POST "/v1/queues/{queue}/purge" purgeQueue "Remove all unfinished jobs" => queues::purge;
         POST "/v1/queues/{queue}/redrive" redriveQueue "Move dead letters back into their queue" => queues::redrive;
         GET "/v1/queues/{queue}/history" getQueueHistory "Get the numbers of jobs of a queue over time" => history::of_queue;
+    }
+}
+
+fn of_schedules() -> Vec<Operation> {
+    table! {
+        GET "/v1/queues/{queue}/schedules" listSchedules "List the schedules of a queue" => schedules::list;
+        GET "/v1/queues/{queue}/schedules/{schedule}" getSchedule "Describe a schedule" => schedules::describe;
+        PUT "/v1/queues/{queue}/schedules/{schedule}" setSchedule "Create or replace a schedule; a pause stays" => schedules::set;
+        DELETE "/v1/queues/{queue}/schedules/{schedule}" deleteSchedule "Delete a schedule; its jobs stay" => schedules::delete;
+        POST "/v1/queues/{queue}/schedules/{schedule}/preview" previewSchedule "Get the next times that a schedule would have, and change nothing" => schedules::preview;
+        POST "/v1/queues/{queue}/schedules/{schedule}/pause" pauseSchedule "Stop making jobs" => schedules::pause;
+        POST "/v1/queues/{queue}/schedules/{schedule}/resume" resumeSchedule "Make jobs again, from the next time on" => schedules::resume;
+        POST "/v1/queues/{queue}/schedules/{schedule}/run" runSchedule "Make a job now, also during a pause" => schedules::run;
     }
 }
 

@@ -8,7 +8,7 @@ use crate::api::parameters::OfQueue;
 use crate::api::problem::Problem;
 use crate::api::seconds::Seconds;
 use laminarmq_broker_services::queues::declared;
-use laminarmq_control::queues::{self as messages, JobId, Order};
+use laminarmq_control::queues::{self as messages, JobId, Order, Rate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
@@ -37,6 +37,10 @@ pub(in crate::api) struct NewQueue {
     max_held: Option<u64>,
     /// For how long the id of a job keeps out its duplicates; by default 300.
     id_window: Option<Seconds>,
+    /// The most deliveries in a time, such as `10/s` or `100/m`; `0` for no limit. A rate needs a queue of one partition.
+    rate: Option<String>,
+    /// The number of deliveries that a queue with a rate saves up; by default 1.
+    burst: Option<NonZeroU32>,
     /// Further configs of its topic.
     #[serde(default)]
     configs: Configs,
@@ -61,6 +65,8 @@ pub(in crate::api) async fn create(
         max_bytes,
         max_held,
         id_window,
+        rate,
+        burst,
         ..
     } = new;
     let options = QueueChange {
@@ -72,8 +78,10 @@ pub(in crate::api) async fn create(
         max_bytes,
         max_held,
         id_window,
+        rate,
+        burst,
     }
-    .options();
+    .options()?;
     let queue = messages::NewQueue {
         partitions: new.partitions.map(|count| count.get().into()),
         replicas: new
@@ -106,11 +114,14 @@ pub(in crate::api) struct QueueChange {
     max_bytes: Option<NonZeroU64>,
     max_held: Option<u64>,
     id_window: Option<Seconds>,
+    rate: Option<String>,
+    burst: Option<NonZeroU32>,
 }
 
 impl QueueChange {
-    fn options(self) -> messages::QueueOptions {
-        messages::QueueOptions {
+    fn options(self) -> Result<messages::QueueOptions, Problem> {
+        let rate = self.rate.map(Rate::try_from).transpose();
+        Ok(messages::QueueOptions {
             deliveries_max: self.max_deliveries.map(NonZeroU32::get),
             backoff_ms: self.backoff.map(Seconds::millis),
             backoff_max_ms: self.max_backoff.map(Seconds::millis),
@@ -120,7 +131,10 @@ impl QueueChange {
             held_max: self.max_held,
             id_window_ms: self.id_window.map(Seconds::millis),
             is_paused: None,
-        }
+            pause_ms: None,
+            rate: rate.map_err(|error| Problem::invalid(error.to_string()))?,
+            burst: self.burst.map(NonZeroU32::get),
+        })
     }
 }
 
@@ -129,20 +143,28 @@ pub(in crate::api) async fn alter(
     OfQueue { queue }: OfQueue,
     Json(change): Json<QueueChange>,
 ) -> Result<(), Problem> {
-    Ok(declared::alter(call.checked_context()?, &queue, &change.options()).await?)
+    Ok(declared::alter(call.checked_context()?, &queue, &change.options()?).await?)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Pausing {
+    queue: String,
+    /// Seconds after which the pause ends by itself. Without it, the pause lasts until the queue is resumed.
+    #[serde(rename = "for")]
+    duration: Option<Seconds>,
 }
 
 pub(in crate::api) async fn pause(
     call: Call,
-    OfQueue { queue }: OfQueue,
+    Pausing { queue, duration }: Pausing,
     _: EmptyBody,
 ) -> Result<(), Problem> {
-    Ok(declared::alter(
-        call.checked_context()?,
-        &queue,
-        &messages::QueueOptions::pause(),
-    )
-    .await?)
+    let options = messages::QueueOptions {
+        pause_ms: duration.map(Seconds::millis),
+        ..messages::QueueOptions::pause()
+    };
+    Ok(declared::alter(call.checked_context()?, &queue, &options).await?)
 }
 
 pub(in crate::api) async fn resume(

@@ -49,7 +49,14 @@ pub(in crate::api) struct Queue {
     id_window: Option<Seconds>,
     /// The hash of keys that senders must use, once the queue has one.
     partitioner: Option<String>,
+    /// The most deliveries in a time, such as `10/s`. Null, like `burst`, if there is no limit.
+    rate: Option<String>,
+    burst: Option<u32>,
     paused: bool,
+    /// When the pause ends by itself.
+    paused_until: Option<i64>,
+    /// The number of its schedules.
+    schedules: usize,
     /// Whether it follows another cluster. It then delivers no jobs.
     mirrored: bool,
     /// Null if it is no mirror, or the user may not describe the cluster.
@@ -123,7 +130,11 @@ impl Queue {
             max_held: policy.held_max,
             id_window: policy.id_window_ms.map(Seconds::from_millis),
             partitioner: policy.partitioner,
+            rate: policy.rate.map(String::from),
+            burst: policy.burst,
             paused: policy.is_paused,
+            paused_until: policy.paused_until_ms,
+            schedules: queue.schedules,
             mirrored: topic.is_some_and(|topic| topic.settings.is_mirror()),
             mirror: topic.and_then(|topic| TopicMirror::of(call.context(), topic)),
             dead_letter_queue: policy.dead_letter_topic,

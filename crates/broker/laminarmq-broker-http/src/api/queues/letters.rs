@@ -17,6 +17,8 @@ pub(super) struct DeadLetter<'a> {
     cause: Option<&'a str>,
     /// The last reason that a worker has given.
     reason: Option<&'a str>,
+    /// What its last worker has added, such as a stack trace.
+    detail: Option<&'a str>,
 }
 
 impl<'a> DeadLetter<'a> {
@@ -29,6 +31,7 @@ impl<'a> DeadLetter<'a> {
             deliveries: field("delivery.count").and_then(|count| count.parse().ok()),
             cause: field("message"),
             reason: field("reason"),
+            detail: field("detail"),
         })
     }
 }

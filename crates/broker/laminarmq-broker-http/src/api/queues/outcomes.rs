@@ -1,5 +1,6 @@
 //! Accepts, releases and rejects jobs, and extends their leases. A success means that the outcome is committed.
 
+use super::failure_detail::FailureDetail;
 use crate::api::call::Call;
 use crate::api::operation::{Budgeted, EmptyBody, Json};
 use crate::api::parameters::OfQueue;
@@ -42,7 +43,7 @@ pub(in crate::api) async fn reject(
         receipt,
         reason,
     }: Rejection,
-    _: Budgeted<EmptyBody>,
+    mut detail: FailureDetail,
 ) -> Result<(), Problem> {
     acknowledge_one(
         &call,
@@ -51,6 +52,7 @@ pub(in crate::api) async fn reject(
             receipt,
             outcome: Outcome::Reject,
             reason,
+            detail: detail.text.take(),
         },
     )
     .await
@@ -61,7 +63,7 @@ pub(in crate::api) async fn reject(
 pub(in crate::api) struct Postponement {
     queue: String,
     receipt: String,
-    /// Seconds until the job is delivered again; by default the backoff of the queue.
+    /// Seconds until the job is delivered again; by default the backoff of the queue. With 0, it is ready at once.
     delay: Option<Seconds>,
 }
 
@@ -97,7 +99,7 @@ pub(in crate::api) struct Release {
 pub(in crate::api) async fn release(
     call: Call,
     release: Release,
-    _: Budgeted<EmptyBody>,
+    mut detail: FailureDetail,
 ) -> Result<(), Problem> {
     let delay_ms = release.delay.map(Seconds::millis);
     acknowledge_one(
@@ -107,6 +109,7 @@ pub(in crate::api) async fn release(
             receipt: release.receipt,
             outcome: Outcome::Release { delay_ms },
             reason: release.reason,
+            detail: detail.text.take(),
         },
     )
     .await
@@ -155,6 +158,8 @@ struct JobOutcome {
     outcome: OutcomeName,
     /// Only for `release` and `reject`.
     reason: Option<String>,
+    /// Only for `release` and `reject`: a stack trace, for example. A dead letter keeps 8 KiB of its beginning and its end.
+    detail: Option<String>,
     /// Only for `release` and `postpone`.
     delay: Option<Seconds>,
     /// Only for `extend`.
@@ -174,10 +179,12 @@ enum OutcomeName {
 
 impl JobOutcome {
     fn into_verdict(self) -> Result<Verdict, Problem> {
-        if self.reason.is_some()
+        if (self.reason.is_some() || self.detail.is_some())
             && !matches!(self.outcome, OutcomeName::Release | OutcomeName::Reject)
         {
-            return Err(Problem::invalid("only release and reject have a reason"));
+            return Err(Problem::invalid(
+                "only release and reject have a reason or a detail",
+            ));
         }
         let outcome = match (
             self.outcome,
@@ -199,6 +206,7 @@ impl JobOutcome {
             receipt: self.receipt,
             outcome,
             reason: self.reason,
+            detail: self.detail,
         })
     }
 }
@@ -226,6 +234,7 @@ pub(in crate::api) async fn acknowledge(
         size_of_val(outcome)
             + outcome.receipt.len()
             + outcome.reason.as_ref().map_or(0, String::len)
+            + outcome.detail.as_ref().map_or(0, String::len)
     });
     // They take the place of the body, whose memory was released.
     let _memory = call.accounts.requests.charge(bytes.sum());

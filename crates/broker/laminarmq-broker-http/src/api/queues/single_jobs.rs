@@ -1,5 +1,6 @@
 //! Shows one job, cancels it or lets it run now.
 
+use super::explanation::JobExplanation;
 use super::letters::DeadLetter;
 use crate::api::budget::hold;
 use crate::api::call::Call;
@@ -27,17 +28,20 @@ pub(in crate::api) struct OfJob {
     job: String,
 }
 
+/// Parses the parameter `job`.
+pub(super) fn selector(job: &str) -> Result<JobSelector, Problem> {
+    match (job.strip_prefix("id:"), job.parse::<JobId>()) {
+        (Some(id), _) => Ok(JobSelector::SentAs(id.to_owned())),
+        (None, Ok(id)) => Ok(JobSelector::At(id)),
+        (None, Err(error)) => Err(Problem::invalid(format!(
+            "{error}, or by `id:` and the id of its sender"
+        ))),
+    }
+}
+
 impl OfJob {
     async fn act(self, call: &Call, action: JobAction) -> Result<JobReport, Problem> {
-        let job = match (self.job.strip_prefix("id:"), self.job.parse::<JobId>()) {
-            (Some(id), _) => JobSelector::SentAs(id.to_owned()),
-            (None, Ok(id)) => JobSelector::At(id),
-            (None, Err(error)) => {
-                return Err(Problem::invalid(format!(
-                    "{error}, or by `id:` and the id of its sender"
-                )));
-            }
-        };
+        let job = selector(&self.job)?;
         Ok(declared::act_on_job(call.checked_context()?, &self.queue, &job, action).await?)
     }
 }
@@ -71,6 +75,8 @@ pub(in crate::api) struct ShownJob<'a> {
     /// The job that has taken the place of this finished one.
     #[serde(skip_serializing_if = "Option::is_none")]
     replaced_by: Option<String>,
+    #[serde(flatten)]
+    explanation: JobExplanation<'a>,
     /// Null if it is deleted, or too large.
     record: Option<RecordView<'a>>,
 }
@@ -94,6 +100,7 @@ pub(in crate::api) async fn show(
         job,
         has_record,
         replaced_by,
+        explanation,
         ..
     } = call.accounts.responses.depending_on(asking).await?;
     let records = with_schemas(&call, vec![job.record.clone()], decode).await?;
@@ -106,6 +113,7 @@ pub(in crate::api) async fn show(
         last_error: job.last_error.as_deref(),
         dead_letter: DeadLetter::of(&job.record),
         replaced_by: replaced_by.map(|job| job.to_string()),
+        explanation: JobExplanation::of(explanation, &job.record),
         record: has_record.then(|| RecordView::of(job.partition, &records[0])),
     });
     quota.charge(body.len());
