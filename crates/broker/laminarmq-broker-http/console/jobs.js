@@ -2,11 +2,12 @@
 
 import { get, path, send, withQuery } from "./api.js";
 import { confirmPlan } from "./confirm.js";
-import { badge, bar, button, h, hint, link, notify, problem, table } from "./dom.js";
+import { bar, button, h, hint, link, notify, problem, table } from "./dom.js";
 import { count, time } from "./format.js";
 import { checkbox } from "./forms.js";
 import { editAndSend, isWaiting, reschedule } from "./job-changes.js";
 import { idIn, positionOf } from "./job-ids.js";
+import { jobState } from "./job-state.js";
 import { live } from "./live.js";
 import { needing } from "./permissions.js";
 import { keyPreview, preview } from "./record.js";
@@ -40,10 +41,6 @@ export function content(job) {
   if (job.lacksRecord) return h("span", { class: "muted" }, "deleted, or too large to show");
   return [job.key !== null && h("div", { class: "muted" }, keyPreview(job)), preview(job)];
 }
-
-/** @param {number} value */
-export const deliveryCount = (value) =>
-  `${count(value)} ${value === 1 ? "delivery" : "deliveries"}`;
 
 /**
  * @param {string} queue
@@ -88,15 +85,14 @@ function runButton(queue, job, onChange) {
 }
 
 /**
- * @param {string} queue
+ * @param {Queue} queue
  * @param {Job} job
  * @param {() => unknown} onChange
  */
-function rescheduleButton(queue, job, onChange) {
-  const control = button("Reschedule", () => reschedule(queue, job, onChange), "small");
-  return (
-    job.state === "delayed" && needing(control, ["Write", "topic", queue], ...workerRights(queue))
-  );
+function rescheduleButton({ name, max_delay: delayMax }, job, onChange) {
+  const control = button("Reschedule", () => reschedule(name, job, onChange), "small");
+  const mayMove = job.state === "delayed" || (job.state === "ready" && delayMax > 0);
+  return mayMove && needing(control, ["Write", "topic", name], ...workerRights(name));
 }
 
 /**
@@ -111,25 +107,8 @@ export function editButton(queue, job, onChange) {
   return isWaiting(job) && !job.lacksRecord && needing(control, writing, ...workerRights(queue));
 }
 
-/** @param {Job} job */
-function state(job) {
-  const { deliveries, due, last_error: error } = job;
-  return [
-    badge(job.state, job.state === "failed" ? "bad" : "muted"),
-    deliveries ? ` ${deliveryCount(deliveries)}` : "",
-    job.state === "finished" &&
-      hint(
-        job.replaced_by
-          ? `Replaced by ${job.replaced_by}`
-          : "Accepted, cancelled, or moved to the dead letters",
-      ),
-    typeof due === "number" && hint(`Due ${time(due)}`),
-    error && h("div", { class: "bad" }, `Last error: ${error}`),
-  ];
-}
-
 /**
- * @param {string} queue
+ * @param {Queue} queue
  * @param {() => unknown} onChange
  * @returns {JobTable}
  */
@@ -138,17 +117,17 @@ export const jobTable = (queue, onChange) => (jobs, empty) =>
     "div",
     { class: "records" },
     table("Jobs", jobs, empty, [
-      ["Job", (job) => jobLink(queue, job)],
-      ["State", state, "wrap"],
+      ["Job", (job) => jobLink(queue.name, job)],
+      ["State", (job) => jobState(queue, job), "wrap"],
       ["Sent", (job) => !job.lacksRecord && time(job.timestamp)],
       ["Key and value", content, "mono clip"],
       [
         "",
         (job) => [
-          runButton(queue, job, onChange),
+          runButton(queue.name, job, onChange),
           rescheduleButton(queue, job, onChange),
-          editButton(queue, job, onChange),
-          cancelButton(queue, job, onChange, "job"),
+          editButton(queue.name, job, onChange),
+          cancelButton(queue.name, job, onChange, "job"),
         ],
         "actions",
       ],

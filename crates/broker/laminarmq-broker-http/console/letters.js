@@ -5,7 +5,8 @@ import { badge, button, h, link, notify, table, update } from "./dom.js";
 import { count, plural, time } from "./format.js";
 import { ask, choice } from "./forms.js";
 import { positionOf } from "./job-ids.js";
-import { cancelButton, content, deliveryCount, editButton, jobLink, workerRights } from "./jobs.js";
+import { deliveryCount } from "./job-state.js";
+import { cancelButton, content, editButton, jobLink, workerRights } from "./jobs.js";
 import { needing } from "./permissions.js";
 
 /**
@@ -36,8 +37,13 @@ function cause({ dead_letter: origin }) {
       origin.deliveries !== null && ` (${deliveryCount(origin.deliveries)})`,
     ),
     h("div", { class: !origin.reason && "muted" }, origin.reason ?? "Its worker gave no reason."),
+    origin.detail && detail(origin.detail),
   ];
 }
+
+/** @param {string} text */
+const detail = (text) =>
+  h("details", {}, h("summary", {}, "Detail"), h("pre", { tabindex: 0 }, text));
 
 /** @param {Job} letter */
 function failure({ dead_letter: origin, timestamp }) {

@@ -67,15 +67,13 @@ function hasSelection(element) {
 }
 
 /**
- * A list with a search field and pages.
+ * A list with pages.
  * @template {{next: string | null}} T
- * @param {Visit} visit
- * @param {string} label
- * @param {(query: Query) => Promise<T>} load
- * @param {(page: T, search: string) => Child} show
+ * @param {AbortSignal} signal
+ * @param {(after?: string) => Promise<T>} load
+ * @param {(page: T) => Child} show
  */
-export function searchable({ signal, query }, label, load, show) {
-  const input = field(label, "search", { type: "search", value: query.get("search") ?? "" });
+export function paged(signal, load, show) {
   /**
    * The `next` of each earlier page.
    * @type {string[]}
@@ -95,13 +93,31 @@ export function searchable({ signal, query }, label, load, show) {
       next !== null && button("Next", () => turnTo([...earlier, next])),
     );
 
-  async function loadPage() {
+  const loadPage = async () => ({ earlier, page: await load(earlier.at(-1)) });
+  const list = live(signal, loadPage, ({ page }) => [show(page), pager(page.next)]);
+  return Object.assign(list, { turnToFirst: () => turnTo([]) });
+}
+
+/**
+ * A list with a search field and pages.
+ * @template {{next: string | null}} T
+ * @param {Visit} visit
+ * @param {string} label
+ * @param {(query: Query) => Promise<T>} load
+ * @param {(page: T, search: string) => Child} show
+ */
+export function searchable({ signal, query }, label, load, show) {
+  const input = field(label, "search", { type: "search", value: query.get("search") ?? "" });
+
+  /** @param {string} [after] */
+  async function loadPage(after) {
     const search = controlOf(input).value.trim();
-    return { search, earlier, page: await load({ search, after: earlier.at(-1) }) };
+    const page = await load({ search, after });
+    return { search, page, next: page.next };
   }
 
-  const list = live(signal, loadPage, ({ page, search }) => [show(page, search), pager(page.next)]);
-  input.addEventListener("input", () => turnTo([]));
+  const list = paged(signal, loadPage, ({ page, search }) => show(page, search));
+  input.addEventListener("input", list.turnToFirst);
   return card(input, list);
 }
 

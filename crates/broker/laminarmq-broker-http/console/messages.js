@@ -23,6 +23,8 @@ const CONTROLS = [
   ["queue purge", "“Purge” on the page of the queue"],
   ["queue redrive", "“Redrive all” on the page of the queue"],
   ["queue resume", "“Resume” on the page of the queue"],
+  ["queue schedule list", "the page of the queue"],
+  ["queue schedule resume", "“Resume” under the schedules of the queue"],
   ["topic alter-replication", "“Change replicas” under the partitions of the topic"],
   ["topic trim", "“Trim” on the page of the topic"],
 ];

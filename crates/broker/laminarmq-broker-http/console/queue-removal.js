@@ -64,6 +64,7 @@ export function remove(queue) {
     const letters = hasLetters && !keep ? ` and ${amount(effect.dead, "dead letter")}` : "";
     const view = [
       h("p", {}, `This deletes the queue with ${jobs}${letters}. It cannot be undone.`),
+      queue.schedules > 0 && h("p", {}, `It also deletes ${plural(queue.schedules, "schedule")}.`),
       dependentsWarning(effect.dead_letters_of),
     ];
     return { view, apply, done };

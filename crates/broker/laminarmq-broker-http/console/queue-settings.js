@@ -12,7 +12,7 @@ import { needing } from "./permissions.js";
  * @typedef {object} Setting
  * @property {keyof QueueSettings} name
  * @property {string} label
- * @property {"" | "seconds" | "bytes"} unit
+ * @property {"" | "seconds" | "bytes" | "rate"} unit
  * @property {number} min
  */
 
@@ -26,14 +26,17 @@ const SETTINGS = [
   { name: "id_window", label: "Id window", unit: "seconds", min: 1 },
   { name: "max_held", label: "Held jobs", unit: "", min: 0 },
   { name: "max_bytes", label: "Size of a partition", unit: "bytes", min: 1 },
+  { name: "rate", label: "Rate", unit: "rate", min: 0 },
+  { name: "burst", label: "Burst", unit: "", min: 1 },
 ];
 
 /**
  * @param {Setting} setting
- * @param {number | null} value
+ * @param {number | string | null} value
  */
-function shown({ unit }, value) {
-  if (value === null) return "no limit";
+function shown({ name, unit }, value) {
+  if (value === null) return name === "burst" ? count(null) : "no limit";
+  if (typeof value === "string") return value;
   if (unit === "seconds") return Number.isInteger(value) ? duration(value) : `${value} s`;
   return unit === "bytes" ? bytes(value) : count(value);
 }
@@ -53,23 +56,34 @@ export function settingsCard(queue, refresh) {
 }
 
 /**
+ * @param {Setting} setting
+ * @param {number | string | null} present
+ */
+function settingField({ name, label, unit, min }, present) {
+  const value = present ?? undefined;
+  if (unit === "rate") {
+    return field(`${label}, such as 10/s or 100/m`, name, { value, placeholder: "no limit" });
+  }
+  return field(unit ? `${label}, in ${unit}` : label, name, {
+    type: "number",
+    min,
+    step: unit === "seconds" ? "any" : 1,
+    value,
+    required: name !== "max_bytes" && name !== "burst" && present !== null,
+    placeholder: name === "burst" ? 1 : "no limit",
+  });
+}
+
+/**
  * @param {Queue} queue
  * @param {() => unknown} refresh
  */
 function changeSettings(queue, refresh) {
-  const fields = SETTINGS.map(({ name, label, unit, min }) =>
-    field(unit ? `${label}, in ${unit}` : label, name, {
-      type: "number",
-      min,
-      step: unit === "seconds" ? "any" : 1,
-      value: queue[name] ?? undefined,
-      required: name !== "max_bytes" && queue[name] !== null,
-      placeholder: "no limit",
-    }),
-  );
+  const fields = SETTINGS.map((setting) => settingField(setting, queue[setting.name]));
   const rows = fields.flatMap((first, index) => (index % 2 ? [] : pair(first, fields[index + 1])));
   const note = hint(
-    "Waits and leases that have begun keep their times. 0 held jobs means no limit.",
+    "Waits and leases that have begun keep their times. 0 held jobs means no limit. ",
+    "A rate needs a queue of one partition. The burst is how many deliveries it saves up.",
   );
   function done() {
     notify(`Changed the settings of ${queue.name}.`);
@@ -96,8 +110,12 @@ function changeSettings(queue, refresh) {
  */
 function changesIn(values, queue) {
   const changes = SETTINGS.flatMap(({ name }) => {
-    const value = values[name] === "" ? null : Number(values[name]);
-    return value === queue[name] ? [] : [[name, value]];
+    const text = values[name].trim();
+    if (text === String(queue[name] ?? "")) return [];
+    const unset = name === "burst" ? 1 : null;
+    const number = text === "" ? unset : Number(text);
+    // The API takes the rate 0 for no limit.
+    return [[name, name === "rate" ? text || "0" : number]];
   });
   return Object.fromEntries(changes);
 }

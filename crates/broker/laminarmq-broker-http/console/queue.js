@@ -1,6 +1,6 @@
-// One queue: its state, its jobs and dead letters, and what an operator can do with them.
+// One queue: its state, jobs, dead letters and schedules, and what an operator can do with them.
 
-import { get, path, send, withQuery } from "./api.js";
+import { get, path, withQuery } from "./api.js";
 import {
   bar,
   button,
@@ -10,7 +10,6 @@ import {
   heading,
   hint,
   link,
-  notify,
   problem,
   stack,
   table,
@@ -27,9 +26,11 @@ import { letterTable, redriveAllButton } from "./letters.js";
 import { live } from "./live.js";
 import { worded } from "./messages.js";
 import { needing } from "./permissions.js";
+import { pauseButtons, pauseWarning } from "./queue-pause.js";
 import { purge, remove } from "./queue-removal.js";
 import { settingsCard } from "./queue-settings.js";
 import { COUNT_COLUMNS, deadCount, oldestAge, unfinishedCount } from "./queues.js";
+import { scheduleCard } from "./schedules.js";
 
 /**
  * It has no actions, because a job that is removed here would be missing after a promotion.
@@ -98,11 +99,7 @@ function summary(queue, refresh) {
           button("Send job", () => sendJob(queue, refresh), "primary"),
           ["Write", "topic", name],
         ),
-      (paused || !hasLetters) &&
-        needing(
-          button(paused ? "Resume" : "Pause", () => togglePause(queue, refresh)),
-          ["AlterConfigs", "topic", name],
-        ),
+      (paused || !hasLetters) && pauseButtons(queue, refresh),
       needing(
         button("Purge", () => purge(queue, refresh), "danger"),
         ...workerRights(name),
@@ -114,7 +111,7 @@ function summary(queue, refresh) {
       ),
     ),
     queue.problems.map(worded).map(problem),
-    paused && warning("The queue is paused: it takes jobs, and delivers none until you resume it."),
+    pauseWarning(queue),
     facts({
       ...(hasLetters ? {} : jobs),
       ...(queue.failed ? { Failed: h("span", { class: "bad" }, count(queue.failed)) } : {}),
@@ -127,17 +124,7 @@ function summary(queue, refresh) {
 }
 
 /**
- * @param {Queue} queue
- * @param {() => unknown} refresh
- */
-async function togglePause({ name, paused }, refresh) {
-  await send("POST", path`queues/${name}/${paused ? "resume" : "pause"}`);
-  notify(paused ? `Resumed ${name}.` : `Paused ${name}.`);
-  await refresh();
-}
-
-/**
- * The jobs and the dead letters: the oldest ones, or those that the address searches for.
+ * The schedules, and the jobs and dead letters that are oldest, or that the address searches for.
  * @param {Visit} visit
  * @param {Queue} queue
  * @param {() => unknown} onChange
@@ -155,7 +142,8 @@ function lists(visit, queue, onChange) {
   const list = (from, show, empty) =>
     text ? foundJobs(signal, from, show, text, name) : oldestJobs(signal, from, show, empty);
   const jobs =
-    destination !== null && list(name, jobTable(name, onChange), "There are no jobs to show.");
+    destination !== null && list(name, jobTable(queue, onChange), "There are no jobs to show.");
+  const schedules = destination !== null && scheduleCard(signal, name, onChange);
   const letterCard = card(heading("h2", "Dead letters", redriveAllButton(letters)));
   /** @type {ReturnType<typeof list> | undefined} */
   let letterList;
@@ -181,9 +169,15 @@ function lists(visit, queue, onChange) {
       searchForm(visit, name, text),
       letterCard,
       jobs && card(text ? "Matching jobs" : "Oldest jobs", jobs),
+      schedules,
     ],
     reveal,
-    refresh: () => Promise.all([jobs && jobs.refresh(), letterList?.refresh()]),
+    refresh: () =>
+      Promise.all([
+        jobs && jobs.refresh(),
+        schedules && schedules.refresh(),
+        letterList?.refresh(),
+      ]),
   };
 }
 

@@ -1,4 +1,4 @@
-// The responses about records, queues and jobs.
+// The responses about records, queues, jobs and schedules.
 
 interface Decoded {
   schema_id: number;
@@ -60,6 +60,8 @@ interface QueueSettings {
   max_bytes: number | null;
   max_held: number | null;
   id_window: number | null;
+  rate: string | null;
+  burst: number | null;
 }
 interface Queue extends JobCounts, QueueSettings {
   name: string;
@@ -71,6 +73,8 @@ interface Queue extends JobCounts, QueueSettings {
   dead_letter_queue: string | null;
   dead_letters_of?: string[];
   paused: boolean;
+  paused_until: number | null;
+  schedules: number;
   mirrored: boolean;
   mirror: MirrorState | null;
   partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
@@ -88,6 +92,28 @@ interface DeadLetter {
   deliveries: number | null;
   cause: string | null;
   reason: string | null;
+  detail: string | null;
+}
+interface JobWait {
+  cause: string;
+  text: string;
+  until?: number | null;
+  job?: string;
+}
+interface Schedule {
+  name: string;
+  cron: string | null;
+  tz: string | null;
+  every: number | null;
+  value: string | null;
+  headers: Values | null;
+  missed: string;
+  overlap: string;
+  pause: { cause: string; text: string } | null;
+  next: number[];
+  last_run: { job: string; due: number; finished: boolean } | null;
+  skipped: number | null;
+  problem: string | null;
 }
 interface Job extends LogRecord {
   state: "ready" | "held" | "delayed" | "failed" | "finished";
@@ -95,6 +121,12 @@ interface Job extends LogRecord {
   due?: number | null;
   last_error?: string | null;
   replaced_by?: string;
+  /** A list of the oldest jobs lacks this and the next four. */
+  waits?: JobWait[];
+  held_until?: number | null;
+  outcome?: "accepted" | "cancelled" | "dead" | null;
+  letter?: string | null;
+  schedule?: { name: string; due: number } | null;
   dead_letter?: DeadLetter;
   /** Set by the console: of the record, only the partition and the offset are known. */
   lacksRecord?: boolean;
