@@ -64,7 +64,7 @@ def test_a_letter_names_its_origin_and_its_queue_names_its_sources(node):
     queue.dead_letters.send("foreign")
     letter, foreign = queue.dead_letters.peek()
     origin = {"queue": "causes", "job": "0-0", "deliveries": 2, "cause": "reached the delivery limit", "reason": "mailbox full"}
-    assert letter["dead_letter"] == node.get("queues/dlq.causes/jobs/0-0")["dead_letter"] == origin
+    assert letter["dead_letter"] == node.get("queues/dlq.causes/jobs/0-0")["dead_letter"] == origin | {"detail": None}
     assert "dead_letter" not in foreign
     assert queue.dead_letters.describe()["dead_letters_of"] == ["causes"]
     assert "dead_letters_of" not in queue.describe()

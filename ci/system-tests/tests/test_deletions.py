@@ -356,7 +356,7 @@ ROUTES = [
 # Those with the method DELETE or PATCH that delete no record and no unfinished job.
 OTHER_ROUTES = {
     *["changeTopic", "changeNode", "cancelMove"],
-    *["deleteGroup", "deleteOffsets", "endSession", "deleteUser", "deleteAcl"],
+    *["deleteGroup", "deleteOffsets", "endSession", "deleteUser", "deleteAcl", "deleteSchedule"],
 }
 
 

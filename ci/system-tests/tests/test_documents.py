@@ -15,6 +15,7 @@ FOLLOW_SECONDS, CURL_TIMED_OUT = 1, 28
 EXISTING = """
 "path.topic" = "orders"
 "path.queue" = "mails"
+"query.queues" = "mails"
 "path.group" = "billing"
 [[operations]]
 include-operation-id = ["deleteTopic", "deleteGroup", "deleteQueue"]

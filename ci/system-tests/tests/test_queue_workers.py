@@ -45,9 +45,9 @@ def test_a_job_beyond_the_size_for_http_needs_a_config(node):
     assert [error.code() for error in send_compressed(queue, [large])] == [KafkaError.INVALID_RECORD]
 
     # It can also be received as a dead letter.
-    assert send_compressed(queue, [large[:3_140_000]]) == []
-    queue.finish(queue.take(1)[0], "reject", reason="\x01" * 200)
-    assert len(queue.dead_letters.take(1)[0]["value"]) == 3_140_000
+    assert send_compressed(queue, [large[:3_128_000]]) == []
+    queue.post(f"leases/{queue.take(1)[0]['receipt']}/reject", b"\x01" * 10_000, reason="\x01" * 200)
+    assert len(queue.dead_letters.take(1)[0]["value"]) == 3_128_000
 
     permitting = Queue.create([node], "large-reports", configs={"max.message.bytes": 4 << 20})
     assert len(send_compressed(permitting, [large * 2])) == 1
