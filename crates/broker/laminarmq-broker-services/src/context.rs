@@ -323,6 +323,8 @@ pub struct RequestContext<'a> {
     pub client: Option<&'a ClientInfo>,
     /// Those of the client's connection, if the request has come over HTTP.
     pub accounts: Option<&'a Accounts>,
+    /// Whether the broker has built the batch of this request, to replace a job or a letter. No client can set it.
+    pub is_replacement: bool,
 }
 
 impl<'a> RequestContext<'a> {
@@ -335,6 +337,7 @@ impl<'a> RequestContext<'a> {
             request: "",
             client: None,
             accounts: None,
+            is_replacement: false,
         }
     }
 

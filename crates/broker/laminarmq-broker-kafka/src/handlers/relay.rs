@@ -68,9 +68,12 @@ async fn append_batch(
         return Err(RelayError::NotServed);
     }
     // The batch is checked as it would be on another node, which does not know the connection of the client.
-    let context = RequestContext::new(node, context.caller)
-        .with_client_id(Some(context.client_id))
-        .with_request("Produce");
+    let context = RequestContext {
+        is_replacement: context.is_replacement,
+        ..RequestContext::new(node, context.caller)
+            .with_client_id(Some(context.client_id))
+            .with_request("Produce")
+    };
     node.metrics.requests.received(ApiKey::Produce);
     let meter = Meter::default();
     meter.admit_request(context).await;

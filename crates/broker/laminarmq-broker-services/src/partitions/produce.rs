@@ -242,11 +242,14 @@ impl<'a> PartitionService<'a> {
         }
     }
 
-    /// Only the HTTP API replaces jobs and letters, after it has checked the right Read too.
+    /// Only the broker replaces jobs and letters, after it has checked the right Read too.
     #[inline]
     fn check_producer(self, batch: &CheckedBatch) -> Result<(), ProduceError> {
         let id = batch.header().producer_id;
-        if is_replacing(id) && matches!(self.caller.origin, Origin::Listener { .. }) {
+        if is_replacing(id)
+            && !self.is_replacement
+            && matches!(self.caller.origin, Origin::Listener { .. })
+        {
             return Err(ProduceError::ReservedProducer(id));
         }
         Ok(())

@@ -24,6 +24,7 @@ pub struct PartitionService<'a> {
     pub caller: &'a Caller,
     pub(crate) client_id: &'a str,
     pub(crate) client: Option<&'a ClientInfo>,
+    pub(crate) is_replacement: bool,
 }
 
 /// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for
@@ -45,6 +46,7 @@ impl<'a> PartitionService<'a> {
             caller: request.caller,
             client_id: request.client_id,
             client: request.client,
+            is_replacement: request.is_replacement,
         }
     }
 

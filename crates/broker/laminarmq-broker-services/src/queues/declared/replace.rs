@@ -236,7 +236,11 @@ impl<O: Op> Successor<'_, O> {
     }
 
     async fn store(&self, batch: Bytes) -> Result<(), QueueError> {
-        let result = resend(self.context, &self.queue.topic, self.partition, batch).await;
+        let context = RequestContext {
+            is_replacement: true,
+            ..self.context
+        };
+        let result = resend(context, &self.queue.topic, self.partition, batch).await;
         if let Err(QueueError::Invalid(_)) = result {
             self.check_missing().await?;
         }
