@@ -45,6 +45,7 @@ pub use address::BrokerAddress;
 pub use consumer_protocol::TopicPartitions;
 pub use error::{ClientError, Disconnect, OtherProtocol, Right, SecurityError};
 pub use isolation::Isolation;
+pub use laminarmq_types::features::Feature;
 pub use options::ClientOptions;
 pub use requests::configs::{Resource, Setting, SettingChange, SettingSource};
 pub use requests::control::{decode_control, invalid_control_response};

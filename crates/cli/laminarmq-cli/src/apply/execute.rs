@@ -1,4 +1,4 @@
-//! Applies one step of a plan, and repeats it while the cluster recovers from the loss of a node.
+//! Applies the steps of a plan, and repeats each while the cluster recovers from the loss of a node.
 
 use laminarmq_admin::{Admin, ClientError, Resource, acls, queues, quotas, users};
 use laminarmq_control::queues::{NewQueue, QueueAction, QueueError};
@@ -7,6 +7,7 @@ use laminarmq_text::failure::Failure;
 use serde_json::json;
 
 use super::plan::{Action, Session, Step, alter_replicas, count_losses};
+use crate::queues::schedules::bulk;
 use crate::tiering::end;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,8 +17,29 @@ pub(super) enum Outcome {
     Preceded,
 }
 
-/// Unless `allows_loss`, it fails if it would delete more than the plan has shown.
+/// Applies one step, or several that are [concurrent](Step::is_concurrent_with), and returns a result for each. Unless `allows_loss`, a
+/// step fails if it would delete more than the plan has shown.
 pub(super) async fn apply(
+    session: &mut Session,
+    steps: &[Step],
+    allows_loss: bool,
+) -> Vec<Result<Outcome, Failure>> {
+    if let [step] = steps
+        && step.schedule_request().is_none()
+    {
+        return vec![apply_one(session, step, allows_loss).await];
+    }
+    let requests = Vec::from_iter(steps.iter().filter_map(Step::schedule_request).cloned());
+    assert_eq!(requests.len(), steps.len(), "only schedules are concurrent");
+    let results = bulk::send(&session.admin, &requests).await;
+    let outcome = |(step, result): (&Step, Result<(), QueueError>)| {
+        let failure = |error| Failure::failed(format_args!("schedule `{}`: {error}", step.name));
+        result.map(|()| Outcome::Done).map_err(failure)
+    };
+    steps.iter().zip(results).map(outcome).collect()
+}
+
+async fn apply_one(
     session: &mut Session,
     step: &Step,
     allows_loss: bool,
@@ -96,6 +118,8 @@ async fn attempt(admin: &Admin, step: &Step, allows_loss: bool) -> Result<(), Cl
             users::set(admin, name, password).await
         }
         Action::DeleteUser(deletion) => deletion.apply(admin).await,
-        Action::Schema(_) | Action::CreateQueue(_) => unreachable!("they have their own retries"),
+        Action::Schema(_) | Action::CreateQueue(_) | Action::Schedule(_) => {
+            unreachable!("they have their own retries")
+        }
     }
 }

@@ -28,7 +28,7 @@ use serde_json::json;
 
 use self::execute::Outcome;
 use self::file::Declared;
-use self::plan::{Options, Plan, Session};
+use self::plan::{Options, Plan, Session, Step};
 use crate::acl::await_change;
 use crate::confirm::{self, ConfirmArgs};
 use crate::registry::RegistryArgs;
@@ -47,6 +47,10 @@ Examples:
   [queues.mails]
   max-deliveries = 5
 
+  [queues.mails.schedules.digest]
+  cron = \"0 7 * * *\"
+  value = \"digest\"
+
   [users.shop]
   password-env = \"SHOP_PASSWORD\"
   produce = [\"orders\", \"mails\"]
@@ -63,7 +67,7 @@ pub(crate) struct ApplyArgs {
     /// Change nothing, and exit with 3 if something differs
     #[arg(long, conflicts_with = "set_passwords")]
     check: bool,
-    /// Also remove undeclared users, ACLs and quotas, except those of the broker, of a mirror and your own
+    /// Also remove undeclared schedules of declared queues, and users, ACLs and quotas, except those of the broker, of a mirror and your own
     #[arg(long)]
     prune: bool,
     /// Apply changes that delete records, without asking
@@ -139,7 +143,7 @@ struct Run<'a> {
     session: Session,
     declared: &'a Declared,
     options: Options,
-    /// The number of steps, from the first.
+    /// The number of steps. They are the first ones, except that those of schedules are applied in any order.
     applied: usize,
 }
 
@@ -160,17 +164,19 @@ impl Run<'_> {
         self.confirm(plan).await?;
         let nodes = Nodes::connect(&self.session.admin).await;
         let mut was_preceded = false;
-        for step in &plan.steps {
-            let outcome = execute::apply(&mut self.session, step, self.args.allow_data_loss).await;
-            let outcome = outcome.map_err(|failure| {
-                failure.also(format_args!(
-                    "{} of {} applied; the same command continues",
-                    self.applied,
-                    human::plural(plan.steps.len() as u64, "change")
-                ))
-            })?;
-            was_preceded |= outcome == Outcome::Preceded;
-            self.applied += 1;
+        for steps in plan.steps.chunk_by(Step::is_concurrent_with) {
+            let results = execute::apply(&mut self.session, steps, self.args.allow_data_loss).await;
+            self.applied += results.iter().filter(|result| result.is_ok()).count();
+            for result in results {
+                let outcome = result.map_err(|failure| {
+                    failure.also(format_args!(
+                        "{} of {} applied; the same command continues",
+                        self.applied,
+                        human::plural(plan.steps.len() as u64, "change")
+                    ))
+                })?;
+                was_preceded |= outcome == Outcome::Preceded;
+            }
         }
         await_change(&nodes).await;
         if was_preceded && !is_reached(&mut self.session, self.declared, self.options).await? {

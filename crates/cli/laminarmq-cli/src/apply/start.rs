@@ -111,26 +111,25 @@ async fn apply(
     skipped.extend(plan.conflicts);
     let mut was_preceded = false;
     let mut lacks_denials = plan.lacks_denials;
-    for mut step in plan.steps {
-        if lacks_denials && step.stage >= Stage::NewRights {
-            skipped.push(format!("{}: a declared denial is missing", step.title()));
+    let mut steps = plan.steps;
+    steps.retain_mut(|step| keep_undoubted_part(step, &mut skipped));
+    for steps in steps.chunk_by(Step::is_concurrent_with) {
+        if lacks_denials && steps[0].stage >= Stage::NewRights {
+            let why = |step: &Step| format!("{}: a declared denial is missing", step.title());
+            skipped.extend(steps.iter().map(why));
             continue;
         }
-        let doubt = step.losses.first().map(String::as_str).or(step.risk);
-        if let Some(doubt) = doubt {
-            skipped.push(format!("{}: {doubt}", step.title()));
-            if !keep_harmless_part(&mut step) {
-                continue;
-            }
-        }
-        match execute::apply(&mut session, &step, false).await {
-            Ok(outcome) => {
-                was_preceded |= outcome == Outcome::Preceded;
-                info!(target: LOG_TARGET, "applied: {}", report::one_line(&step.title()));
-            }
-            Err(failure) => {
-                skipped.push(format!("{}: {}", step.title(), reason(failure)));
-                lacks_denials |= step.stage == Stage::NewDenials;
+        let results = execute::apply(&mut session, steps, false).await;
+        for (step, result) in steps.iter().zip(results) {
+            match result {
+                Ok(outcome) => {
+                    was_preceded |= outcome == Outcome::Preceded;
+                    info!(target: LOG_TARGET, "applied: {}", report::one_line(&step.title()));
+                }
+                Err(failure) => {
+                    skipped.push(format!("{}: {}", step.title(), reason(failure)));
+                    lacks_denials |= step.stage == Stage::NewDenials;
+                }
             }
         }
     }
@@ -146,6 +145,15 @@ async fn apply(
         skip(why);
     }
     Ok(skipped.is_empty())
+}
+
+/// Returns whether a part of the step needs no confirmation. The reason for the rest goes to `skipped`.
+fn keep_undoubted_part(step: &mut Step, skipped: &mut Vec<String>) -> bool {
+    let Some(doubt) = step.losses.first().map(String::as_str).or(step.risk) else {
+        return true;
+    };
+    skipped.push(format!("{}: {doubt}", step.title()));
+    keep_harmless_part(step)
 }
 
 /// Returns whether a part is left: the changes of configs that are no limits.

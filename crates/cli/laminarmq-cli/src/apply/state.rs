@@ -5,17 +5,22 @@ use std::collections::BTreeMap;
 use laminarmq_admin::acls::{self, Acl};
 use laminarmq_admin::quotas::{self, Entity, Quota};
 use laminarmq_admin::users::{self, Users};
-use laminarmq_admin::{Admin, ClientError, Topic, chosen};
+use laminarmq_admin::{Admin, ClientError, Feature, Topic, chosen, queues};
 use laminarmq_control::OPERATOR_PREFIX;
 use laminarmq_control::chosen::Chosen;
 use laminarmq_control::explain::Question;
+use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::GRANTS_TOPIC;
 use laminarmq_control::queues::DEAD_LETTER_PREFIX;
 use laminarmq_control::queues::configs::{ENABLE, TAKES_LETTERS};
+use laminarmq_control::queues::schedules::ScheduleDescription;
 use laminarmq_kafka::ErrorCode;
 
 /// The user that `serve --secure` creates.
 const FIRST_USER: &str = "admin";
+
+/// By queue and name.
+type Schedules = BTreeMap<String, BTreeMap<String, ScheduleDescription>>;
 
 /// Each part that the caller may lack the right to read keeps its error, which counts only if that part is needed.
 pub(super) struct State {
@@ -26,6 +31,9 @@ pub(super) struct State {
     pub(super) has_mirrored_grants: bool,
     /// It lacks the topics whose configs the caller may not describe.
     pub(super) chosen: BTreeMap<String, Chosen>,
+    /// False for Kafka, and for a cluster below the feature level of schedules.
+    pub(super) takes_schedules: bool,
+    pub(super) schedules: Schedules,
     pub(super) users: Result<Users, ClientError>,
     /// `None`: the cluster has no authorizer, so every client may do everything.
     pub(super) acls: Result<Option<Vec<Acl>>, ClientError>,
@@ -45,9 +53,12 @@ impl State {
             acls::list(admin),
             quotas::describe(admin, &all),
         );
+        let takes_schedules = has_control && admin.has_feature(Feature::Schedules).await?;
         let by_name = topics.into_iter().map(|topic| (topic.name.clone(), topic));
-        Ok(Self {
+        let mut state = Self {
             has_control,
+            takes_schedules,
+            schedules: Schedules::new(),
             topics: by_name.collect(),
             has_mirrored_grants,
             chosen: chosen?,
@@ -57,7 +68,11 @@ impl State {
                 listed => listed.map(Some),
             },
             quotas,
-        })
+        };
+        if takes_schedules && state.topics.keys().any(|name| state.is_queue(name)) {
+            state.schedules = read_schedules(admin).await?;
+        }
+        Ok(state)
     }
 
     fn is_on(&self, topic: &str, config: &str) -> bool {
@@ -86,6 +101,17 @@ impl State {
         let is_secured = self.has_control && matches!(self.acls, Ok(Some(_)));
         user.starts_with(OPERATOR_PREFIX) || (is_secured && user == FIRST_USER)
     }
+}
+
+async fn read_schedules(admin: &Admin) -> Result<Schedules, ClientError> {
+    let listed = queues::schedules::list(admin, None).await;
+    let failed = |error| ControlError::Unavailable(format!("cannot list the schedules: {error}"));
+    let mut schedules = Schedules::new();
+    for description in listed.map_err(failed)? {
+        let of_queue = schedules.entry(description.queue.clone()).or_default();
+        of_queue.insert(description.name.clone(), description);
+    }
+    Ok(schedules)
 }
 
 /// About the caller.

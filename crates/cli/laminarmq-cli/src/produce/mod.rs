@@ -21,7 +21,7 @@ use std::time::Duration;
 
 pub(crate) use self::outcome::warn_of_removed_originals;
 use clap::{Args, ValueEnum};
-use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic, clock};
+use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::Form;
 use laminarmq_kafka::batch::Compression;
@@ -222,7 +222,7 @@ fn delimiter(text: &str) -> Result<Delimiter, String> {
     parse_delimiter(text).map(Delimiter)
 }
 
-fn parse_header(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse_header(text: &str) -> Result<(String, String), String> {
     // kcat writes NAME=VALUE.
     match text.split_once([':', '=']) {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -369,8 +369,13 @@ async fn open_writer<'a>(
         batch_bytes: args
             .batch_bytes
             .min(client.batch_bytes_max(&args.topic).await),
-        first_partition: clock::wall_ms().unsigned_abs(),
+        first_partition: u64::from_le_bytes(laminarmq_security::random()),
     };
+    let mut producer = Producer::open(client, &topic, options).await?;
+    if matches!(args.destination, Destination::Queue(_)) {
+        // Each partition has only its part of `--max-held`, so workers need jobs in all of them.
+        producer.spread_evenly();
+    }
     let headers = args.headers.iter();
     let headers = headers.map(|(name, value)| (name.as_str(), Some(value.as_bytes())));
     Ok(Writer {
@@ -379,7 +384,7 @@ async fn open_writer<'a>(
         partition,
         partitions,
         reading,
-        producer: Producer::open(client, &topic, options).await?,
+        producer,
         next_line: 1,
         pushed: 0,
         conventions,

@@ -1,5 +1,7 @@
 //! `laminarmq queue alter`, `pause` and `resume`.
 
+use std::time::Duration;
+
 use clap::Args;
 use laminarmq_client::SettingChange;
 use laminarmq_control::losses::ConfigTarget;
@@ -8,14 +10,18 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 use serde_json::json;
 
+use super::client::millis;
 use super::options::OptionArgs;
 use super::target::{Queue, Target};
+use super::upgrade;
 use crate::confirm::{ConfirmArgs, Decision};
 use crate::losses;
+use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq queue alter mails --max-deliveries 10 --lease 2m
+  laminarmq queue alter mails --rate 10/s      --rate 0 removes the limit
 
 What no flag names stays as it is. Waits and leases that have begun keep their ends.
 If --max-bytes would delete records of finished jobs, it says how many, and asks; without a terminal
@@ -25,6 +31,7 @@ it proceeds.
 pub(super) const PAUSE_EXAMPLES: &str = "\
 Examples:
   laminarmq queue pause mails
+  laminarmq queue pause mails --for 30s
   laminarmq queue resume mails
 
 A paused queue still takes new jobs, and workers finish those that they hold.";
@@ -39,6 +46,23 @@ pub(crate) struct AlterArgs {
     pub(super) target: Target,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct PauseArgs {
+    /// End the pause after this time, such as 30s or 2h [default: at `queue resume`]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_pause)]
+    duration: Option<Duration>,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+fn parse_pause(text: &str) -> Result<Duration, String> {
+    let duration = quantity::parse_duration(text)?;
+    if duration.is_zero() {
+        return Err("a pause cannot be empty; without --for it has no end".to_owned());
+    }
+    Ok(duration)
+}
+
 pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
     let options = args.options.values();
     if options == QueueOptions::default() {
@@ -46,6 +70,7 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             .hint("add a flag, such as --max-deliveries 10"));
     }
     let queue = args.target.connect().await?;
+    upgrade::require_options(&queue.client.cluster, &options).await?;
     let warnings = loss_warnings(&queue, &options).await;
     let question = "Change the queue, and delete these records of finished jobs?";
     let decision = args.confirm.warn_and_ask(&warnings, question);
@@ -78,15 +103,22 @@ async fn loss_warnings(queue: &Queue, options: &QueueOptions) -> Vec<String> {
     losses::describe(&losses::of_change(&queue.client.cluster, target, &changes).await)
 }
 
-/// For options that delete nothing. `verb` says in the output what has happened.
-pub(super) async fn apply(
-    target: &Target,
-    options: QueueOptions,
-    verb: &str,
-) -> Result<(), Failure> {
-    change(&target.connect().await?, target, options, verb).await
+pub(super) async fn pause(args: &PauseArgs) -> Result<(), Failure> {
+    let options = QueueOptions {
+        pause_ms: args.duration.map(millis),
+        ..QueueOptions::pause()
+    };
+    let queue = args.target.connect().await?;
+    upgrade::require_options(&queue.client.cluster, &options).await?;
+    change(&queue, &args.target, options, "paused").await
 }
 
+pub(super) async fn resume(target: &Target) -> Result<(), Failure> {
+    let queue = target.connect().await?;
+    change(&queue, target, QueueOptions::resume(), "resumed").await
+}
+
+/// `verb` says in the output what has happened.
 async fn change(
     queue: &Queue,
     target: &Target,
@@ -99,7 +131,10 @@ async fn change(
     if target.json.json {
         out.json(&json!({ "queue": queue.name, verb: true }))?;
     } else {
-        out.line(format_args!("{verb} queue `{}`", queue.name))?;
+        let duration = options.pause_ms.map(Duration::from_millis);
+        let limit = duration.map(|time| format!(" for {}", quantity::exact_duration(time)));
+        let limit = limit.unwrap_or_default();
+        out.line(format_args!("{verb} queue `{}`{limit}", queue.name))?;
     }
     out.flush()
 }

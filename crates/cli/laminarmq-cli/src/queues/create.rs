@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::options::OptionArgs;
 use super::target::Target;
+use super::upgrade;
 use crate::topic::typed_setting;
 use crate::topic_config::Configs;
 
@@ -18,6 +19,7 @@ Examples:
   laminarmq queue create mails
   laminarmq queue create mails --max-deliveries 10 --backoff 10s --max-backoff 1h
   laminarmq queue create payments --order key      one job of each key at a time, in their order
+  laminarmq queue create calls --rate 10/s         at most ten deliveries a second
   laminarmq queue create uploads --max-bytes 10GiB -c max.message.bytes=2MiB
 
 A job stays until a worker accepts it, it is among the dead letters in `dlq.NAME`, or you remove it.
@@ -87,6 +89,7 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let configs = args.configs.iter().cloned().collect();
     let new = args.settings.queue(args.partitions, args.replicas, configs);
+    upgrade::require_options(&queue.client.cluster, &new.options).await?;
     let is_created = match queue.change(QueueAction::Create(new)).await {
         Err(QueueError::Exists) if args.if_not_exists => false,
         result => queue.explain(result).await.map(|()| true)?,

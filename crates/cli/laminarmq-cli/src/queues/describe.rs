@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::client::QueueClient;
 use super::target::Target;
+use super::times;
 use crate::gaps::Gaps;
 use crate::values::quantity;
 use crate::{BrokerArgs, JsonArgs};
@@ -22,7 +23,8 @@ Examples:
   laminarmq queue list
   laminarmq queue list --json | jq -r '.[] | select(.dead > 0) | .queue'
 
-`laminarmq queue describe --help` explains the columns.";
+`laminarmq queue describe --help` explains the columns. RATE, BURST and SCHEDULES appear if a queue
+has them.";
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +53,7 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), Failure> {
     if args.json.json {
         out.json(&queues.iter().map(queue_json).collect())?;
     } else {
-        out.table(&table(&queues))?;
+        out.table(&table_with(&queues, &optional_columns(&queues)))?;
     }
     out.flush()?;
     report_problems(&queues, args.json)
@@ -90,8 +92,9 @@ fn report_problems(queues: &[QueueDescription], json: JsonArgs) -> Result<(), Fa
 fn print_notes(queue: &QueueDescription) {
     let name = &queue.name;
     if queue.policy.is_paused {
+        let end = pause_end(&queue.policy);
         output::note(format_args!(
-            "queue `{name}` is paused; `laminarmq queue resume {name}` continues it"
+            "queue `{name}` is paused{end}; `laminarmq queue resume {name}` continues it"
         ));
     }
     if queue.counts.is_some_and(|counts| counts.is_estimate) {
@@ -99,8 +102,34 @@ fn print_notes(queue: &QueueDescription) {
     }
 }
 
+/// Empty unless the pause ends by itself.
+fn pause_end(policy: &QueuePolicy) -> String {
+    let end = policy.paused_until_ms.map(times::in_utc);
+    end.map(|time| format!(" until {time}")).unwrap_or_default()
+}
+
+/// A heading, and the cell of a queue that has a value for it.
+type Column = (&'static str, fn(&QueueDescription) -> Option<String>);
+
+/// Those for which at least one of the queues has a value.
+fn optional_columns(queues: &[QueueDescription]) -> Vec<Column> {
+    let mut columns: Vec<Column> = vec![
+        ("RATE", |queue| Some(queue.policy.rate?.to_string())),
+        ("BURST", |queue| Some(queue.policy.burst?.to_string())),
+        ("SCHEDULES", |queue| {
+            (queue.schedules > 0).then(|| queue.schedules.to_string())
+        }),
+    ];
+    columns.retain(|(_, cell)| queues.iter().any(|queue| cell(queue).is_some()));
+    columns
+}
+
 pub(super) fn table(queues: &[QueueDescription]) -> Table {
-    let mut table = Table::new(&[
+    table_with(queues, &[])
+}
+
+fn table_with(queues: &[QueueDescription], further: &[Column]) -> Table {
+    let mut columns = vec![
         ("QUEUE", Align::Left),
         ("READY", Align::Right),
         ("HELD", Align::Right),
@@ -108,11 +137,16 @@ pub(super) fn table(queues: &[QueueDescription]) -> Table {
         ("FAILED", Align::Right),
         ("DEAD", Align::Right),
         ("OLDEST", Align::Right),
-    ]);
+    ];
+    columns.extend(further.iter().map(|(heading, _)| (*heading, Align::Right)));
+    let mut table = Table::new(&columns);
     for queue in queues {
         let counts = by_state(queue.counts).map(|(_, count)| human::or_dash(count));
-        let rest = [human::or_dash(queue.dead), oldest(queue)];
-        table.row([queue.name.clone()].into_iter().chain(counts).chain(rest));
+        let mut cells = vec![queue.name.clone()];
+        cells.extend(counts);
+        cells.extend([human::or_dash(queue.dead), oldest(queue)]);
+        cells.extend(further.iter().map(|(_, cell)| human::or_dash(cell(queue))));
+        table.row(cells);
     }
     table
 }
@@ -135,6 +169,7 @@ fn page(queue: &QueueDescription) -> Page {
     page.table(table(slice::from_ref(queue)));
     page.line("");
     let size = [
+        ("schedules", queue.schedules.to_string()),
         ("partitions", queue.partitions.len().to_string()),
         ("replicas", queue.replicas.to_string()),
     ];
@@ -144,12 +179,17 @@ fn page(queue: &QueueDescription) -> Page {
     page
 }
 
-fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 12] {
+fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 14] {
     let time = |millis| quantity::exact_duration(Duration::from_millis(millis));
     let or_unlimited = |limit: Option<String>| limit.unwrap_or_else(|| String::from("unlimited"));
     let order = match policy.order {
         Order::None => "none",
         Order::Key => "key",
+    };
+    let paused = match policy.paused_until_ms {
+        _ if !policy.is_paused => String::from("no"),
+        Some(end_ms) => format!("until {}", times::in_utc(end_ms)),
+        None => String::from("yes"),
     };
     [
         (
@@ -169,12 +209,11 @@ fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 12] {
             "max held",
             or_unlimited(policy.held_max.map(|max| max.to_string())),
         ),
+        ("rate", or_unlimited(policy.rate.map(String::from))),
+        ("burst", human::or_dash(policy.burst)),
         ("id window", human::or_dash(policy.id_window_ms.map(time))),
         ("partitioner", human::or_dash(policy.partitioner.as_ref())),
-        (
-            "paused",
-            String::from(if policy.is_paused { "yes" } else { "no" }),
-        ),
+        ("paused", paused),
         (
             "dead letters",
             human::or_dash(policy.dead_letter_topic.as_ref()),
@@ -199,9 +238,13 @@ fn queue_json(queue: &QueueDescription) -> Value {
         "max_delay_ms": policy.delay_max_ms,
         "max_bytes": policy.bytes_max,
         "max_held": policy.held_max,
+        "rate": policy.rate,
+        "burst": policy.burst,
         "id_window_ms": policy.id_window_ms,
         "partitioner": policy.partitioner,
         "paused": policy.is_paused,
+        "paused_until_ms": policy.paused_until_ms,
+        "schedules": queue.schedules,
         "dead_letter_topic": policy.dead_letter_topic,
         "replicas": queue.replicas,
         "partitions": partitions.collect::<Value>(),

@@ -1,22 +1,24 @@
 //! `laminarmq queue job`, `cancel` and `run-now`.
 
 use clap::Args;
-use laminarmq_client::clock;
 use laminarmq_control::queues::{
-    Cancellation, JobAction, JobId, JobReport, JobSelector, JobState, QueueAction, RemovedIds,
+    Cancellation, JobAction, JobId, JobReport, JobSelector, QueueAction, RemovedIds,
 };
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
-use super::peek::{escaped, job_json, state_json, state_name};
-use super::target::Target;
+use super::explanation::ExplainedJob;
+use super::peek::{job_json, state_json};
+use super::target::{Queue, Target};
 
 pub(super) const SHOW_EXAMPLES: &str = "\
 Examples:
   laminarmq queue job mails 0-17
   laminarmq queue job mails --id order-7      by the id of `queue send --id`
-  laminarmq queue job dlq.mails 0-3 --json    a dead letter, and why its job has failed";
+  laminarmq queue job dlq.mails 0-3 --json    a dead letter, and why its job has failed
+
+A finished job is accepted, cancelled or dead. After the id window, it may just be finished.";
 
 pub(super) const CANCEL_EXAMPLES: &str = "\
 Examples:
@@ -54,34 +56,37 @@ pub(crate) struct CancelArgs {
     pub(super) job: JobArgs,
 }
 
-async fn act(args: &JobArgs, action: JobAction) -> Result<JobReport, Failure> {
-    let queue = args.target.connect().await?;
-    let job = args
-        .job
-        .map(JobSelector::At)
-        .or(args.id.clone().map(JobSelector::SentAs));
-    let request = QueueAction::Job(job.expect("one of them is required"), action);
+impl JobArgs {
+    pub(super) fn selector(&self) -> JobSelector {
+        let by_id = self.id.clone().map(JobSelector::SentAs);
+        let selector = self.job.map(JobSelector::At).or(by_id);
+        selector.expect("one of them is required")
+    }
+}
+
+async fn act(queue: &Queue, args: &JobArgs, action: JobAction) -> Result<JobReport, Failure> {
+    let request = QueueAction::Job(args.selector(), action);
     queue.explain(queue.change(request).await).await
 }
 
 pub(super) async fn show(args: &JobArgs) -> Result<(), Failure> {
-    let report = act(args, JobAction::Show).await?;
+    let queue = args.target.connect().await?;
+    let report = act(&queue, args, JobAction::Show).await?;
+    let explained = ExplainedJob::of(&queue, &report).await;
     let mut out = Out::stdout();
     if args.target.json.json {
-        out.json(&report_json(&args.target.name, &report))?;
+        let mut json = report_json(&queue.name, &report);
+        explained.add_to(&mut json);
+        out.json(&json)?;
     } else {
-        for (label, value) in lines(&report) {
-            out.line(format_args!("{label:12}{}", human::or_dash(value)))?;
-        }
-        if let Some(new) = report.replaced_by {
-            out.line(format_args!("replaced by {new}"))?;
-        }
+        explained.page().print(&mut out)?;
     }
     out.flush()
 }
 
 pub(super) async fn run_now(args: &JobArgs) -> Result<(), Failure> {
-    let report = act(args, JobAction::RunNow).await?;
+    let queue = args.target.connect().await?;
+    let report = act(&queue, args, JobAction::RunNow).await?;
     let mut out = Out::stdout();
     let name = &args.target.name;
     if args.target.json.json {
@@ -96,7 +101,8 @@ pub(super) async fn run_now(args: &JobArgs) -> Result<(), Failure> {
 }
 
 pub(super) async fn cancel(CancelArgs { free_id, job: args }: &CancelArgs) -> Result<(), Failure> {
-    let report = act(args, RemovedIds::free_if(*free_id).cancellation()).await?;
+    let queue = args.target.connect().await?;
+    let report = act(&queue, args, RemovedIds::free_if(*free_id).cancellation()).await?;
     let Some(cancellation) = &report.cancellation else {
         return Err(Failure::failed(
             "the broker has not said which jobs it has cancelled",
@@ -169,35 +175,4 @@ fn report_json(queue: &str, report: &JobReport) -> Value {
         json["replaced_by"] = new.to_string().into();
     }
     json
-}
-
-fn lines(
-    JobReport {
-        job, has_record, ..
-    }: &JobReport,
-) -> [(&'static str, Option<String>); 8] {
-    let now_ms = clock::wall_ms();
-    let elapsed = |from_ms: i64, to_ms: i64| {
-        human::elapsed(to_ms.saturating_sub(from_ms).max(0).unsigned_abs() / 1000)
-    };
-    [
-        ("job", Some(job.id().to_string())),
-        ("state", Some(state_name(job.state).to_owned())),
-        (
-            "deliveries",
-            (job.state != JobState::Finished).then(|| job.deliveries.to_string()),
-        ),
-        (
-            "due",
-            job.due_ms
-                .map(|due_ms| format!("in {}", elapsed(now_ms, due_ms))),
-        ),
-        ("last error", job.last_error.as_ref().map(escaped)),
-        (
-            "age",
-            has_record.then(|| elapsed(job.record.timestamp, now_ms)),
-        ),
-        ("key", job.record.key.as_ref().map(escaped)),
-        ("value", job.record.value.as_ref().map(escaped)),
-    ]
 }

@@ -3,7 +3,9 @@
 mod alter;
 mod client;
 pub(crate) mod create;
+mod delay;
 mod describe;
+mod explanation;
 mod job;
 pub(crate) mod job_id;
 mod limits;
@@ -11,12 +13,15 @@ mod options;
 mod peek;
 mod redrive;
 mod remove;
+mod reschedule;
+pub(crate) mod schedules;
 mod send;
 mod target;
+mod times;
+pub(crate) mod upgrade;
 mod work;
 
 use clap::Subcommand;
-use laminarmq_control::queues::QueueOptions;
 use laminarmq_text::failure::Failure;
 pub use work::guard;
 
@@ -31,7 +36,7 @@ pub(super) enum QueueCommand {
     /// Show a queue: its ready, held, delayed and dead jobs, and its configs
     #[command(after_help = describe::EXAMPLES, aliases = ["info", "show"])]
     Describe(target::Target),
-    /// Change the deliveries, the backoff, the lease or the limits of a queue
+    /// Change the deliveries, the backoff, the lease, the rate or the limits of a queue
     #[command(after_help = alter::EXAMPLES, aliases = ["update", "alter-config"])]
     Alter(alter::AlterArgs),
     /// Send jobs: one per line of standard input or a file
@@ -43,7 +48,7 @@ pub(super) enum QueueCommand {
     /// Show the oldest unfinished jobs, without taking them
     #[command(after_help = peek::EXAMPLES)]
     Peek(peek::PeekArgs),
-    /// Show one job: its state, deliveries, due time and last error
+    /// Show one job: its state, why it waits, or how it has ended
     #[command(after_help = job::SHOW_EXAMPLES)]
     Job(job::JobArgs),
     /// Remove one job that no worker holds
@@ -52,9 +57,15 @@ pub(super) enum QueueCommand {
     /// End the delay of one job, or its wait for a retry
     #[command(after_help = job::RUN_NOW_EXAMPLES, alias = "promote")]
     RunNow(job::JobArgs),
+    /// Give a job that waits another due time
+    #[command(after_help = reschedule::EXAMPLES, alias = "reschedule")]
+    Move(reschedule::MoveArgs),
+    /// Send jobs at recurring times
+    #[command(subcommand, alias = "schedules")]
+    Schedule(schedules::ScheduleCommand),
     /// Stop delivering the jobs of a queue
     #[command(after_help = alter::PAUSE_EXAMPLES)]
-    Pause(target::Target),
+    Pause(alter::PauseArgs),
     /// Deliver the jobs of a paused queue again
     #[command(after_help = alter::PAUSE_EXAMPLES)]
     Resume(target::Target),
@@ -64,7 +75,7 @@ pub(super) enum QueueCommand {
     /// Move the dead letters of a queue back into it
     #[command(after_help = redrive::EXAMPLES)]
     Redrive(redrive::RedriveArgs),
-    /// Delete a queue with its jobs and dead letters
+    /// Delete a queue with its jobs, dead letters and schedules
     #[command(after_help = remove::DELETE_EXAMPLES, visible_alias = "rm")]
     Delete(remove::DeleteArgs),
 }
@@ -74,7 +85,10 @@ impl QueueCommand {
         match self {
             Self::Create(args) => args.target.json.json,
             Self::List(args) => args.json.json,
-            Self::Describe(target) | Self::Pause(target) | Self::Resume(target) => target.json.json,
+            Self::Describe(target) | Self::Resume(target) => target.json.json,
+            Self::Pause(args) => args.target.json.json,
+            Self::Move(args) => args.job.target.json.json,
+            Self::Schedule(command) => command.json(),
             Self::Redrive(args) => args.target.json.json,
             Self::Job(args) | Self::RunNow(args) => args.target.json.json,
             Self::Cancel(args) => args.job.target.json.json,
@@ -102,10 +116,10 @@ pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Job(args) => job::show(&args).await,
         QueueCommand::Cancel(args) => job::cancel(&args).await,
         QueueCommand::RunNow(args) => job::run_now(&args).await,
-        QueueCommand::Pause(target) => alter::apply(&target, QueueOptions::pause(), "paused").await,
-        QueueCommand::Resume(target) => {
-            alter::apply(&target, QueueOptions::resume(), "resumed").await
-        }
+        QueueCommand::Move(args) => reschedule::run(&args).await,
+        QueueCommand::Schedule(command) => schedules::run(&command).await,
+        QueueCommand::Pause(args) => alter::pause(&args).await,
+        QueueCommand::Resume(target) => alter::resume(&target).await,
         QueueCommand::Delete(args) => remove::delete(&args).await,
     }
 }

@@ -5,11 +5,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_control::queues::{DELIVERIES_MAX, QueueOptions, configs};
+use laminarmq_control::queues::{
+    BURST_MAX, DELIVERIES_MAX, InvalidRate, QueueOptions, Rate, configs,
+};
 
 use super::client::millis;
 use super::work::parse_lease;
-use crate::values::quantity;
+use crate::values::{quantity, typed};
 
 #[derive(Debug, Args)]
 pub(super) struct OptionArgs {
@@ -37,6 +39,16 @@ pub(super) struct OptionArgs {
     /// Time for which the id of a job keeps out its duplicates [new queue: 5m]
     #[arg(id = configs::ID_WINDOW, long = "id-window", value_name = "TIME", value_parser = quantity::parse_duration)]
     id_window: Option<Duration>,
+    /// Deliveries to all workers together, such as 10/s or 100/m; needs one partition; 0 for no limit [new queue: 0]
+    #[arg(id = configs::RATE, long = "rate", value_name = "N/TIME", value_parser = parse_rate)]
+    rate: Option<Rate>,
+    /// Deliveries that a queue with a rate saves up while it is idle [new queue: 1]
+    #[arg(id = configs::BURST, long = "burst", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(BURST_MAX)))]
+    burst: Option<u32>,
+}
+
+fn parse_rate(text: &str) -> Result<Rate, InvalidRate> {
+    typed::clean(text).parse()
 }
 
 impl OptionArgs {
@@ -51,6 +63,9 @@ impl OptionArgs {
             held_max: self.max_held,
             id_window_ms: self.id_window.map(millis),
             is_paused: None,
+            pause_ms: None,
+            rate: self.rate,
+            burst: self.burst,
         }
     }
 }

@@ -29,7 +29,7 @@ not stopped, and dead letters stay.";
 
 pub(super) const DELETE_EXAMPLES: &str = "\
 Examples:
-  laminarmq queue delete mails             asks if it has unfinished jobs or dead letters
+  laminarmq queue delete mails             asks if it has unfinished jobs, dead letters or schedules
   laminarmq queue delete mails --keep-dead-letters --yes
 
 `dlq.NAME` stays if another queue uses it. Deleted jobs cannot be recovered. If jobs or dead letters
@@ -157,12 +157,9 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
             "queue `{source}` needs `{name}` for its dead letters"
         ));
     }
-    let jobs = format!(
-        "{} and {}",
-        amount(unfinished, "unfinished job"),
-        amount(dead, "dead letter")
-    );
-    let is_empty = unfinished == Some(0) && dead == Some(0);
+    let jobs = contents(&planned);
+    let schedules = planned.queue.schedules;
+    let is_empty = unfinished == Some(0) && dead == Some(0) && schedules == 0;
     let confirm = ConfirmArgs {
         yes: args.confirm.yes || is_empty,
         ..args.confirm
@@ -188,11 +185,21 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         queue.explain(deleted).await?;
     }
     if args.target.json.json {
-        out.json(&json!({ "queue": name, "deleted": decision.applies(), "unfinished": unfinished, "dead": dead }))?;
+        out.json(&json!({ "queue": name, "deleted": decision.applies(), "unfinished": unfinished, "dead": dead, "schedules": schedules }))?;
     } else if decision.applies() {
         out.line(format_args!("deleted queue `{name}`"))?;
     }
     decision.finish("delete the queue", &mut out)
+}
+
+/// What goes with a queue.
+fn contents(planned: &queues::DeletionPlan) -> String {
+    let jobs = amount(planned.unfinished(), "unfinished job");
+    let letters = amount(planned.dead, "dead letter");
+    match planned.queue.schedules as u64 {
+        0 => format!("{jobs} and {letters}"),
+        count => format!("{jobs}, {letters} and {}", human::plural(count, "schedule")),
+    }
 }
 
 fn amount(count: Option<u64>, noun: &str) -> String {

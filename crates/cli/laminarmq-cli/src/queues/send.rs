@@ -10,11 +10,11 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use serde_json::json;
 
-use super::limits::RESPONSE_WAIT_MAX;
+use super::delay::{check_delay, clock_lead_ms, parse_time};
 use super::target::Queue;
+use crate::names;
 use crate::produce::{self, Destination, Due, IdSource, ProduceArgs};
 use crate::values::quantity;
-use crate::{names, time};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -25,7 +25,8 @@ Examples:
   laminarmq queue send mails --value welcome --id user-7       stored once, also if this is repeated
   laminarmq queue send thumbnails --input whole photo.jpg      the whole file is one job
 
-Each line is a job. The input is read as by `laminarmq produce`. Exit code 0: all jobs are stored.";
+Each line is a job. The input is read as by `laminarmq produce`. Exit code 0: all jobs are stored.
+Jobs without a key go to the partitions in turn.";
 
 /// Smaller than that of `produce`, because the broker reads the whole batch of each job that it delivers.
 const BATCH_BYTES_DEFAULT: &str = "16KiB";
@@ -57,11 +58,6 @@ fn for_jobs(argument: clap::Arg) -> clap::Arg {
         "tombstone" | "null_empty" => argument.hide(true),
         _ => argument,
     }
-}
-
-fn parse_time(text: &str) -> Result<i64, String> {
-    let time = time::parse_upcoming(text.trim_start_matches('@'), clock::wall_ms());
-    time.ok_or_else(|| format!("`{text}` is not a time (want e.g. 2027-01-31T06:00Z or 06:00; --delay takes a duration)"))
 }
 
 pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
@@ -162,42 +158,4 @@ async fn due_time(
         check_delay(&queue.name, time_ms.saturating_sub(now_ms), delay_max_ms)?;
     }
     Ok(args.at.map(Due::At))
-}
-
-/// How far the broker's clock is ahead of this one. It includes the way of the request, so that no job comes early.
-async fn clock_lead_ms(queue: &Queue) -> i64 {
-    let own_ms = clock::wall_ms();
-    match queue
-        .call::<i64>(QueueAction::Time, RESPONSE_WAIT_MAX)
-        .await
-    {
-        Ok(broker_ms) => broker_ms.saturating_sub(own_ms),
-        Err(error) => {
-            output::warn(format_args!(
-                "cannot read the broker's clock, so the clock of this machine is used: {error}"
-            ));
-            0
-        }
-    }
-}
-
-fn check_delay(name: &str, delay_ms: i64, delay_max_ms: Option<u64>) -> Result<(), Failure> {
-    let Ok(delay_ms) = u64::try_from(delay_ms) else {
-        output::warn("the time of --at has passed, so the jobs are ready at once");
-        return Ok(());
-    };
-    match delay_max_ms {
-        max if delay_ms <= max.unwrap_or(0) => Ok(()),
-        Some(max) => {
-            let max = quantity::exact_duration(Duration::from_millis(max));
-            let what = format_args!("queue `{name}` allows delays of at most {max}");
-            let command =
-                format_args!("laminarmq topic alter-config {name} -c queue.delay.max.ms=TIME");
-            Err(Failure::failed(what).hint(format_args!("`{command}` changes that")))
-        }
-        None => Err(
-            Failure::failed(format_args!("queue `{name}` allows no delays"))
-                .hint("it has --order key or --max-delay 0; send delayed jobs to another queue"),
-        ),
-    }
 }

@@ -10,7 +10,7 @@ use laminarmq_text::failure::Failure;
 use crate::values::{quantity, suggest, typed};
 
 /// Topic configs, except those without an effect.
-const NAMES: [&str; 34] = [
+const NAMES: [&str; 37] = [
     "backup.enable",
     "cleanup.policy",
     "compression.type",
@@ -30,6 +30,7 @@ const NAMES: [&str; 34] = [
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "min.insync.replicas",
+    "queue.burst",
     "queue.delay.max.ms",
     "queue.enable",
     "queue.former.names",
@@ -38,6 +39,8 @@ const NAMES: [&str; 34] = [
     "queue.order",
     "queue.partitioner",
     "queue.paused",
+    "queue.paused.until.ms",
+    "queue.rate",
     "remote.log.copy.disable",
     "remote.log.delete.on.disable",
     "remote.storage.enable",

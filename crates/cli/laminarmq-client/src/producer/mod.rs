@@ -30,7 +30,7 @@ use laminarmq_kafka::partitioner;
 
 /// Maximum size of a record, in bytes: the highest limit that a broker can be configured to.
 const RECORD_BYTES_MAX: usize = 64 << 20;
-/// Records without a key move to the next partition after this many bytes, so that even a small file is distributed.
+/// The default of `Producer::sticky_bytes`, with which even a small file is distributed.
 const STICKY_BYTES: usize = 2 * 1024;
 
 /// Acknowledgements that the producer waits for.
@@ -89,6 +89,8 @@ pub struct Producer {
     keyless: Vec<usize>,
     /// Index of the current one in `keyless`, and the number of bytes that were sent to it.
     sticky: (usize, usize),
+    /// Records without a key move to the next partition after this many bytes.
+    sticky_bytes: usize,
 }
 
 /// The records that were written to one partition.
@@ -191,6 +193,7 @@ impl Producer {
             queues: BTreeMap::new(),
             keyless,
             sticky: (first, 0),
+            sticky_bytes: STICKY_BYTES,
         })
     }
 
@@ -199,6 +202,11 @@ impl Producer {
     pub fn keep_timestamps(&mut self) {
         assert!(self.queues.is_empty(), "no record was added yet");
         self.target.keeps_timestamps = true;
+    }
+
+    /// Gives each record without a key to the next partition, which makes the batches smaller.
+    pub fn spread_evenly(&mut self) {
+        self.sticky_bytes = 0;
     }
 
     /// Sets the client id of the requests that are acknowledged.
@@ -262,7 +270,7 @@ impl Producer {
 
     fn next_without_key(&mut self, size: usize) -> usize {
         let (at, bytes) = self.sticky;
-        self.sticky = if bytes + size > STICKY_BYTES {
+        self.sticky = if bytes + size > self.sticky_bytes {
             ((at + 1) % self.keyless.len(), 0)
         } else {
             (at, bytes + size)

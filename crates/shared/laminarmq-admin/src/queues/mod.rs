@@ -1,6 +1,7 @@
 //! Declared queues. Any node serves their requests, so after a failure the next node gets them.
 
 mod removal;
+pub mod schedules;
 
 use std::time::Duration;
 

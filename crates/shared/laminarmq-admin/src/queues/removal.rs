@@ -64,6 +64,8 @@ pub struct DeletionBounds {
     /// The sum of the end offsets, which grows with each job. `None`: the plan has shown the number of jobs as unknown.
     jobs_end: Option<i64>,
     letters_end: Option<i64>,
+    #[serde(default)]
+    schedules: usize,
 }
 
 pub async fn plan_deletion(
@@ -107,6 +109,7 @@ impl DeletionPlan {
             dead_letters,
             jobs_end: end_of(&queue),
             letters_end: letters.and_then(end_of),
+            schedules: queue.schedules,
         };
         Self {
             queue,
@@ -122,12 +125,16 @@ impl DeletionPlan {
 }
 
 impl DeletionBounds {
-    /// Deletes the queue, unless it may have jobs or letters that the plan has not shown.
+    /// Deletes the queue, unless it may have jobs, letters or schedules that the plan has not shown.
     pub async fn apply(&self, admin: &Admin, name: &str) -> Result<(), QueueError> {
         let present = plan_deletion(admin, name, self.dead_letters).await?;
         let bounds = present.bounds;
         if bounds.id != self.id {
             return Err(QueueError::recreated());
+        }
+        if bounds.schedules > self.schedules {
+            let why = "new schedules were set".to_owned();
+            return Err(QueueError::PlanOutdated(why));
         }
         check_growth(self.jobs_end, bounds.jobs_end, present.unfinished(), "jobs")?;
         check_growth(

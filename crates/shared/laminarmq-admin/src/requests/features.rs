@@ -4,7 +4,7 @@ use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
 use laminarmq_kafka::messages::{ApiVersionsRequest, ApiVersionsResponse, UpdateFeaturesRequest};
 
 use super::topics::millis;
-use crate::{Admin, CLIENT_ID, ClientError};
+use crate::{Admin, CLIENT_ID, ClientError, Feature};
 
 /// Name of the level in the protocol.
 const LEVEL: &str = "laminarmq.level";
@@ -30,6 +30,12 @@ impl Admin {
                 finalized: finalized.max_version_level,
                 supported: supported.max_version,
             }))
+    }
+
+    /// Whether the cluster has finalized the level of this feature. Kafka has none of them.
+    pub async fn has_feature(&self, feature: Feature) -> Result<bool, ClientError> {
+        let levels = self.feature_levels().await?;
+        Ok(levels.is_some_and(|levels| levels.finalized >= feature.level().0.cast_signed()))
     }
 
     /// Whether the end of a transaction can raise the epoch of its producer (KIP-890).

@@ -2,6 +2,7 @@
 
 mod access;
 mod defaults;
+mod schedules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -34,8 +35,9 @@ Examples:
   laminarmq cluster export --schemas schemas > base.toml
   laminarmq cluster export -b kafka:9092 | laminarmq apply - -b laminarmq:9092
 
-It prints the topics, queues, users, ACLs and quotas as a file for `laminarmq apply`. Each user gets
-the name of a variable in place of its password. `laminarmq topic export` writes records.";
+It prints the topics, queues, schedules, users, ACLs and quotas as a file for `laminarmq apply`.
+Each user gets the name of a variable in place of its password. `laminarmq topic export` writes
+records.";
 
 /// The name of a file has at most 255 bytes, with its number and extension.
 const STEM_BYTES_MAX: usize = 200;
@@ -125,6 +127,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         if let Some(source) = state.source_of(name)
             && is_usual_for_letters(&keys, in_effect.letter_bytes(source).as_deref())
             && !has_schema
+            && !state.schedules.contains_key(name)
         {
             continue;
         }
@@ -135,6 +138,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         if let Some(directory) = &args.schemas {
             add_schemas(&mut document, name, &mut schemas, directory, &mut stems)?;
         }
+        schedules::add(&mut document, &state, name);
     }
     access::add(&mut document, &state)?;
     if let Some(subject) = schemas.keys().next() {

@@ -104,6 +104,19 @@ impl Entry {
         }
     }
 
+    /// Returns a copy of this table without a key, and the entry of that key.
+    pub(super) fn split_off(&self, key: &str) -> Result<(Self, Option<&Self>), Failure> {
+        let entries = self.table()?;
+        let others = entries.iter().filter(|entry| entry.key != key);
+        let rest = Self {
+            key: self.key.clone(),
+            place: self.place.clone(),
+            is_header: self.is_header,
+            value: Value::Table(others.cloned().collect()),
+        };
+        Ok((rest, entries.iter().find(|entry| entry.key == key)))
+    }
+
     /// The values in this table and in those within it, with the keys of their paths joined by dots.
     pub(super) fn leaves(&self) -> Result<Vec<Self>, Failure> {
         let mut leaves = Vec::new();

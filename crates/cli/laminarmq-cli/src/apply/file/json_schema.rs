@@ -6,9 +6,11 @@ use serde_json::{Map, Value, json};
 
 use super::access::{DENY_KEY, PASSWORD_KEYS, ROLES};
 use super::flags::Flags;
+use super::schedules;
 use super::topics::{SCHEMAS, SHORT_CONFIGS, is_managed};
 use crate::acl::selection::SelectionArgs;
 use crate::queues::create::SettingArgs;
+use crate::queues::schedules::spec::SpecArgs;
 use crate::quota::LIMITS;
 use crate::quota::entity::EntityArgs;
 use crate::topic::typed_setting;
@@ -23,6 +25,7 @@ pub(in crate::apply) fn schema() -> Value {
     let mut quota = keys_of::<EntityArgs>();
     quota.extend(limit_keys());
     let by_name = |keys| json!({ "type": "object", "additionalProperties": table(keys) });
+    queue.insert(schedules::KEY.to_owned(), by_name(keys_of::<SpecArgs>()));
     let listed = |keys| json!({ "type": "array", "items": table(keys) });
     json!({
         "$schema": "http://json-schema.org/draft-07/schema#",

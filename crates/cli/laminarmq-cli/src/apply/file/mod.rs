@@ -4,6 +4,7 @@ pub(super) mod access;
 mod document;
 pub(super) mod flags;
 pub(super) mod json_schema;
+pub(super) mod schedules;
 pub(super) mod topics;
 
 use std::collections::BTreeMap;

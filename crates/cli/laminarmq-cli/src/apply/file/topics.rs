@@ -11,6 +11,7 @@ use laminarmq_text::failure::Failure;
 
 use super::document::{Entry, Place};
 use super::flags::Flags;
+use super::schedules::{self, DeclaredSchedule, Schedules};
 use crate::queues::create::SettingArgs;
 use crate::schema::file as schema_file;
 use crate::topic::typed_setting;
@@ -24,12 +25,15 @@ const COUNTS: [&str; 2] = ["partitions", "replicas"];
 /// The unit of their value selects the config.
 pub(super) const SHORT_CONFIGS: [&str; 2] = ["retention", "local.retention"];
 
+const ONLY_IN_QUEUES: &str = "only a queue has this key; declare it under [queues]";
+
 /// State that the broker or an operational command sets.
-const OPERATIONAL: [&str; 6] = [
+const OPERATIONAL: [&str; 7] = [
     EXPIRY_SUSPENDED,
     "queue.former.names",
     configs::LEARNED_PARTITIONER,
     configs::PAUSED,
+    configs::PAUSED_UNTIL,
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
 ];
@@ -55,6 +59,7 @@ pub(in crate::apply) struct DeclaredTopic {
     pub(in crate::apply) queue: Option<NewQueue>,
     /// By subject.
     pub(in crate::apply) schemas: BTreeMap<String, Definition>,
+    pub(in crate::apply) schedules: BTreeMap<String, DeclaredSchedule>,
 }
 
 enum Setting {
@@ -84,6 +89,7 @@ struct Merged {
 pub(super) struct Topics {
     merged: BTreeMap<String, Merged>,
     flags: Flags<SettingArgs>,
+    schedules: Schedules,
 }
 
 impl Topics {
@@ -91,6 +97,16 @@ impl Topics {
         let name = &table.key;
         if is_internal(name) || name == GRANTS_TOPIC {
             return Err(table.invalid("this topic belongs to the broker or to a mirror"));
+        }
+        let (table, schedules) = table.split_off(schedules::KEY)?;
+        if let Some(schedules) = schedules {
+            if !is_queue {
+                return Err(schedules.invalid(ONLY_IN_QUEUES));
+            }
+            self.schedules.add(name, schedules)?;
+        }
+        if let Some(single) = table.table()?.iter().find(|entry| entry.key == "schedule") {
+            return Err(single.unknown([schedules::KEY]));
         }
         let section = if is_queue { "queues" } else { "topics" };
         table.check_quotes(section, &[], |key| {
@@ -116,7 +132,7 @@ impl Topics {
             given.append(&mut kept);
         }
         let merged = Merged {
-            place: table.place.clone(),
+            place: table.place,
             is_queue,
             given,
         };
@@ -145,7 +161,7 @@ impl Topics {
             (key.clone(), Setting::Schema(ending, schema(entry)?))
         } else if let Some(config) = flag {
             if !is_queue {
-                return Err(entry.invalid("only a queue has this key; declare it under [queues]"));
+                return Err(entry.invalid(ONLY_IN_QUEUES));
             }
             (config, Setting::Flag(self.flags.arguments(entry)?))
         } else {
@@ -187,6 +203,7 @@ impl Topics {
                 configs: Configs::new(),
                 queue: None,
                 schemas: BTreeMap::new(),
+                schedules: self.schedules.finish(&name)?,
             };
             let mut arguments = Vec::new();
             for given in merged.given {

@@ -9,6 +9,7 @@ mod capacity;
 mod check;
 mod names;
 mod protected;
+mod schedules;
 mod schemas;
 mod topics;
 mod unprotected;
@@ -30,6 +31,7 @@ use serde::Serialize;
 use self::protected::Protected;
 use super::file::Declared;
 use super::state::State;
+use crate::queues::schedules::bulk::ScheduleRequest;
 use crate::registry::Registry;
 
 pub(super) use check::{alter_replicas, count_losses, is_limit};
@@ -77,6 +79,9 @@ pub(super) enum Stage {
     /// Otherwise the creation of their queues would create them, without their declared configs.
     DeadLetters,
     Topics,
+    /// Before the new ones, which may need their space.
+    OldSchedules,
+    NewSchedules,
     Quotas,
     /// Before the old ones go, because a single rejection ends a producer whose right is only being reworded.
     NewRights,
@@ -139,6 +144,7 @@ pub(super) enum Action {
     },
     GroupConfigs(Vec<SettingChange>),
     Schema(Definition),
+    Schedule(ScheduleRequest),
     Quota(Entity, Vec<(&'static str, Option<f64>)>),
     CreateAcls(Vec<Acl>),
     DeleteAcls(Vec<Acl>),
@@ -189,6 +195,18 @@ impl Step {
         }
     }
 
+    pub(super) fn schedule_request(&self) -> Option<&ScheduleRequest> {
+        match &self.action {
+            Action::Schedule(request) => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Whether it can be applied at the same time as the next step.
+    pub(super) fn is_concurrent_with(&self, next: &Self) -> bool {
+        self.schedule_request().is_some() && self.stage == next.stage
+    }
+
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.title() == other.title() && self.details == other.details
     }
@@ -204,12 +222,14 @@ impl Plan {
         let protected = Protected::read(session, &state, declared, options).await?;
         let mut plan = Self::default();
         topics::compare(&mut plan, &state, declared);
+        schedules::compare(&mut plan, &state, declared, options);
         access::compare(&mut plan, &state, &declared.access, &protected, options);
         if let Some(registry) = &mut session.registry {
             schemas::compare(&mut plan, registry, declared, options);
         }
         plan.steps.sort_by_key(|step| step.stage);
         check::all(&mut plan, &session.admin, &state, declared, options).await?;
+        schedules::check(&mut plan, &session.admin, options).await?;
         names::check(&mut plan, &state);
         capacity::check(&mut plan, &session.admin, &state).await?;
         unprotected::doubt_removals(&mut plan, &session.admin, &state).await?;
@@ -225,7 +245,9 @@ impl Plan {
             self.warnings.push("the files declare nothing".to_owned());
         }
         for step in &mut self.steps {
-            if step.verb == Verb::Delete && step.risk.is_none() {
+            // The files declare the queue of a schedule that goes.
+            if step.verb == Verb::Delete && step.risk.is_none() && step.stage != Stage::OldSchedules
+            {
                 step.risk = Some("the files declare no users, ACLs or quotas at all");
             }
         }

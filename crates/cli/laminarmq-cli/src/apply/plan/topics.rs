@@ -4,7 +4,7 @@ use laminarmq_admin::topics::{Partitions, plan_partitions};
 use laminarmq_admin::{NewTopic, SettingChange, Topic};
 use laminarmq_control::chosen::Chosen;
 use laminarmq_control::queues::configs::{DEAD_LETTER_TOPIC, ENABLE};
-use laminarmq_control::queues::{DEAD_LETTER_PREFIX, NewQueue};
+use laminarmq_control::queues::{DEAD_LETTER_PREFIX, NewQueue, Rate};
 
 use super::{Action, Detail, Plan, Stage, Step, Verb};
 use crate::apply::file::Declared;
@@ -170,6 +170,12 @@ impl Comparison<'_> {
             let holds_letters = self.state.holds_letters(self.name);
             if let Err(error) = queue.options.check(partitions, holds_letters) {
                 return self.conflict(&error.to_string());
+            }
+            // The cluster would accept either change alone.
+            if queue.options.rate.is_some_and(Rate::is_limit) && partitions > 1 {
+                return self.conflict(
+                    "a rate needs a queue of one partition, because leaders do not coordinate",
+                );
             }
             self.alter_group(queue, chosen);
         }
