@@ -34,6 +34,8 @@ fn help_explains_every_verb_with_examples() {
         &["group", "describe"],
         &["group", "seek"],
         &["group", "delete"],
+        &["queue", "move"],
+        &["queue", "schedule", "set"],
         &["cluster", "info"],
         &["cluster", "health"],
         &["cluster", "confirm-time"],

@@ -21,6 +21,7 @@ const TEXTS: [&str; 5] = [
 const HINTS: &[(&str, [&str; 2], &str)] = &[
     ("produce t TEXT", ["; `", "` writes"], "--value TEXT"),
     ("queue send mails TEXT", ["; `", "` writes"], "--value TEXT"),
+    ("queue schedule run -- -q s", ["`laminarmq queue schedule list ", "` shows"], "-- -q"),
     ("produce t --value 1 -k $.TEXT", ["`: ", " takes it"], "-k .TEXT"),
     ("topic describe -- -x", ["topics, `", "` creates"], "laminarmq topic create -- -x"),
     ("topic export t TEXT.xz", [", or `laminarmq topic export t | xz > ", "`\n"], "TEXT.xz"),
@@ -58,6 +59,7 @@ fn hints_can_be_pasted() {
     let broker = Secured::start(&[]);
     broker.ok(&["topic", "create", "t"]);
     broker.ok(&["queue", "create", "mails"]);
+    broker.ok(&["queue", "create", "--", "-q"]);
     for (arguments, around, expected) in HINTS {
         let count = if arguments.contains("TEXT") {
             TEXTS.len()

@@ -24,6 +24,7 @@ mod one_node_away;
 mod other_history;
 mod other_tools;
 mod profiles;
+mod queue_priorities;
 mod queues;
 mod releases;
 mod search;

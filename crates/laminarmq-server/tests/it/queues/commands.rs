@@ -17,8 +17,8 @@ fn flags_of_create_are_in_effect() {
     );
     let described = mails.ok("queue describe mails");
     let expected = "QUEUE READY HELD DELAYED FAILED DEAD OLDEST mails 0 0 0 0 0 - max deliveries 7 backoff 3s max backoff 1m \
-                    lease 2m order none max delay 1h max bytes 1GiB max held unlimited id window 5m partitioner - paused no \
-                    dead letters dlq.mails partitions 2 replicas 1";
+                    lease 2m order none max delay 1h max bytes 1GiB max held unlimited rate unlimited burst - id window 5m \
+                    partitioner - paused no dead letters dlq.mails schedules 0 partitions 2 replicas 1";
     assert_eq!(words(&described), words(expected));
     assert_eq!(
         mails.json("queue list"),
@@ -63,6 +63,8 @@ fn wrong_names_and_delays_are_refused_and_create_nothing() {
         "peek mials",
         "job mials 0-0",
         "cancel mials --id x",
+        "move mials 0-0 --delay 1m",
+        "schedule set mials s --every 1m --value x",
         "pause mials",
         "redrive mials",
         "purge mials",

@@ -1,6 +1,10 @@
 //! `laminarmq queue`.
 
+mod apply;
 mod commands;
+mod jobs;
+mod pacing;
+mod schedules;
 mod work;
 
 use serde_json::Value;
@@ -8,6 +12,12 @@ use tempfile::TempDir;
 
 use laminarmq_testkit::commands::broker::Broker;
 use laminarmq_testkit::commands::{said, words};
+use laminarmq_testkit::{Deadline, eventually};
+
+#[track_caller]
+fn until(what: &str, mut is_reached: impl FnMut() -> bool) {
+    eventually(what, Deadline::seconds(60), || is_reached().then_some(()));
+}
 
 /// A broker with the queue `mails`.
 struct Mails {
@@ -27,6 +37,14 @@ impl Mails {
             "created queue `mails`\n"
         );
         mails
+    }
+
+    fn restart(self) -> Self {
+        self.broker.stop();
+        Self {
+            broker: Broker::start(self.dir.path()),
+            dir: self.dir,
+        }
     }
 
     #[track_caller]

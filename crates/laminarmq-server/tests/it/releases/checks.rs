@@ -73,7 +73,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// A command line of words without spaces, as the super user.
-    fn command(&self, line: &str) -> Command {
+    pub(super) fn command(&self, line: &str) -> Command {
         let mut command = laminarmq(self.dir);
         command.args(words(line));
         command.env("LAMINARMQ_BROKERS", self.nodes[0].addr().to_string());

@@ -7,6 +7,7 @@ mod checks;
 mod manifest;
 mod migration;
 mod requests;
+mod unfinalized;
 
 use std::fs;
 use std::path::Path;
