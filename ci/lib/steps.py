@@ -127,6 +127,8 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario restores --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scenario queues --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario schedules --seed {first_seed} --seeds {seeds * 3 // 2} --require-all
+{run} --scenario rate --seed {first_seed} --seeds {seeds // 10} --require-all
 {run} --scenario withdrawals --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario full-disks --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario mirrors --seed {first_seed} --seeds {seeds // 2} --require-all

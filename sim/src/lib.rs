@@ -60,6 +60,7 @@
 //!   jumps, and at the end all nodes have the same metadata and exactly the partitions that it assigns to them.
 //! - Queues: each job is accepted or among the dead letters; none comes before its time, during a lease, after an acknowledged
 //!   accept, or out of the order of its key. Replicas with equal logs have equal ledgers.
+//! - Schedules and rates: each due time has one job or is skipped, and no second has more deliveries than the rate and the burst.
 //! - Backups: each point can be restored until it expires; a complete one has all that was acknowledged before it, and whole transactions.
 //! - Tiers: each readable record is local or in an object that exists, and responses equal those of a partition without a tier.
 //! - Membership: no voter is deleted; all moves and removals end, and each group then has exactly the assigned members.

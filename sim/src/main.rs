@@ -24,9 +24,9 @@ struct Arguments {
     /// membership: whole nodes that join and leave, and partitions that move. corruption: trio with many corrupt files.
     /// disks: nodes with corrupt files and disks that hang. journal: nodes with many partitions, whose logs are checked after each
     /// crash. journal-syncs: the same with a power loss at every sync of one node. transactions: nodes with transactional producers.
-    /// groups: nodes with a group of the consumer protocol. queues: nodes with work queues. backups: nodes whose restore points are
-    /// all restored. tiers: the same with tiered topics. docs/internals/simulator.md describes further ones with scripted faults; an unknown
-    /// name prints the list.
+    /// groups: nodes with a group of the consumer protocol. queues: nodes with work queues. schedules: nodes with schedules and a
+    /// rate. backups: nodes whose restore points are all restored. tiers: the same with tiered topics. docs/internals/simulator.md
+    /// describes further ones with scripted faults; an unknown name prints the list.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.

@@ -178,6 +178,30 @@ counts! {
     compared_ledgers: "ledgers compared",
     /// Of those, with delayed jobs in timetables.
     timetables: "ledgers with timetables",
+    /// Jobs that a leader showed as accepted.
+    shown_accepted: "jobs shown as accepted",
+    /// The same for cancelled ones.
+    shown_cancelled: "jobs shown as cancelled",
+    /// The same for those with a dead letter.
+    shown_dead: "jobs shown as dead",
+    /// Dead letters with the detail of a failure.
+    detailed_letters: "dead letters with a detail",
+    /// Committed jobs of schedules.
+    scheduled_jobs: "jobs of schedules",
+    /// Positions of schedules that were compared with the number of their jobs.
+    checked_positions: "positions of schedules checked",
+    /// Rounds that found the last job of a schedule unfinished.
+    busy_schedules: "schedules with an unfinished job",
+    /// Steps of schedules that were delayed or repeated.
+    late_steps: "late steps of schedules",
+    /// Proposed steps that return from a time which a wrong clock has reached.
+    rewinds: "schedules set back",
+    /// Deliveries that were checked against a rate.
+    paced_deliveries: "deliveries with a rate",
+    /// Leaders that continued those of another leader.
+    paced_takeovers: "changes of leader with a rate",
+    /// Those in the undisturbed time of [`Scenario::Rate`].
+    undisturbed_deliveries: "undisturbed deliveries with a rate",
     /// Points of a backup that have all logs up to their time.
     complete_points: "complete points restored",
     /// The other points.
@@ -457,6 +481,8 @@ impl Counts {
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
             Scenario::Queues => self.missing_with_queues(),
+            Scenario::Schedules => self.missing_with_schedules(),
+            Scenario::Rate => absent(&[(self.paced_takeovers, "changes of leader with a rate")]),
             Scenario::Mirrors => self.missing_with_mirrors(),
             Scenario::Backups => self.missing_with_backups(),
             Scenario::Tiers => self.missing_with_tiers(),
@@ -619,8 +645,27 @@ impl Counts {
         ])
     }
 
+    fn missing_with_schedules(&self) -> Vec<&'static str> {
+        absent(&[
+            (self.checked_positions, "checked positions of schedules"),
+            (self.busy_schedules, "schedules with an unfinished job"),
+            (self.late_steps, "late steps of schedules"),
+            (self.rewinds, "schedules that were set back"),
+            (self.paced_takeovers, "changes of leader with a rate"),
+            (self.queue_trims, "trims of queues"),
+            (self.transfers, "leadership transfers"),
+            (self.power_cuts, "power losses"),
+            (self.partitions, "partitions"),
+            (self.clock_jumps, "clock jumps"),
+        ])
+    }
+
     fn missing_with_queues(&self) -> Vec<&'static str> {
         absent(&[
+            (self.shown_accepted, "jobs shown as accepted"),
+            (self.shown_cancelled, "jobs shown as cancelled"),
+            (self.shown_dead, "jobs shown as dead"),
+            (self.detailed_letters, "dead letters with a detail"),
             (self.redeliveries, "repeated deliveries"),
             (self.delayed_deliveries, "deliveries of delayed jobs"),
             (self.ordered_deliveries, "deliveries of ordered jobs"),

@@ -50,6 +50,10 @@ pub enum Scenario {
     /// Whole nodes with work queues, a plain share group, and their producers and workers. The faults are those of
     /// [`Self::Transactions`].
     Queues,
+    /// Whole nodes with schedules and a rate. Leaders change, steps arrive late or twice, and in most seeds clocks jump.
+    Schedules,
+    /// Three whole nodes with a rate of 10/s, a backlog and 20 workers. Leaders are killed, and then nothing disturbs the queue.
+    Rate,
     /// Whole nodes with a topic that is mirrored and promoted. The faults are those of [`Self::Transactions`].
     Mirrors,
     /// One or three whole nodes with transactional producers, which are restored from logs of different ages or from a snapshot.
@@ -88,6 +92,8 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Transactions, "transactions"),
     (Scenario::Groups, "groups"),
     (Scenario::Queues, "queues"),
+    (Scenario::Schedules, "schedules"),
+    (Scenario::Rate, "rate"),
     (Scenario::Mirrors, "mirrors"),
     (Scenario::Restores, "restores"),
     (Scenario::Backups, "backups"),
@@ -424,6 +430,8 @@ fn run_scenario(options: &Options) -> Ended {
         Scenario::Transactions | Scenario::Queues | Scenario::Mirrors => {
             nodes(with_some_bad_disks(with_faults_for(30_000)))
         }
+        Scenario::Schedules => nodes(with_some_bad_disks(with_faults_for(16_000))),
+        Scenario::Rate => nodes(with_faults_for(12_000)),
         Scenario::Groups => nodes(with_some_bad_disks(with_faults_for(45_000))),
         Scenario::GroupJoins => nodes(with_faults_for(1)),
         Scenario::FullLinks => nodes(with_faults_for(20_000)),

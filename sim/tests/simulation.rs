@@ -179,6 +179,16 @@ fn queues_keep_their_jobs_and_deliver_them_in_time_and_in_order() {
 }
 
 #[test]
+fn each_due_time_has_one_job_or_is_skipped() {
+    assert_passes(plain(Scenario::Schedules), 22);
+}
+
+#[test]
+fn workers_reach_a_rate_and_never_exceed_it() {
+    assert_passes(plain(Scenario::Rate), 8);
+}
+
+#[test]
 fn mirrors_keep_their_offsets_until_their_promotion() {
     assert_passes(plain(Scenario::Mirrors), 16);
 }
@@ -215,6 +225,7 @@ fn equal_seeds_give_equal_runs() {
         Scenario::Trio,
         Scenario::Nodes,
         Scenario::Queues,
+        Scenario::Schedules,
         Scenario::Backups,
         Scenario::Tiers,
     ] {

@@ -5,7 +5,11 @@
 use laminarmq_sim::{Options, Scenario, run};
 
 fn assert_passes(scenario: Scenario) {
-    let outcome = run(&Options::from_environment(scenario));
+    assert_seed_passes(&Options::from_environment(scenario));
+}
+
+fn assert_seed_passes(options: &Options) {
+    let outcome = run(options);
     assert!(
         outcome.failure.is_none(),
         "{}\n{outcome}",
@@ -56,6 +60,21 @@ fn groups() {
 #[test]
 fn queues() {
     assert_passes(Scenario::Queues);
+}
+
+/// Its runs are short, and consecutive seeds have different errors of clocks.
+#[test]
+fn schedules() {
+    let mut options = Options::from_environment(Scenario::Schedules);
+    for _ in 0..3 {
+        assert_seed_passes(&options);
+        options.seed = options.seed.wrapping_add(1);
+    }
+}
+
+#[test]
+fn rate() {
+    assert_passes(Scenario::Rate);
 }
 
 #[test]

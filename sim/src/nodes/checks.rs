@@ -59,7 +59,7 @@ impl World {
         if knows_start {
             self.record_log_start(group, status.start_offset.get());
         }
-        self.check_log_start(group, status.start_offset.get())?;
+        self.observe_queue(id, group, &status)?;
         let Some(partition) =
             (0..self.topics.partitions.len()).find(|it| self.group_of(TOPIC, *it) == Some(group))
         else {

@@ -22,6 +22,8 @@ pub(super) enum ClockFaults {
     OnlyJumps,
     /// No clock jumps.
     WrongFromStart,
+    /// Only the scenario itself sets clocks.
+    OfScenario,
 }
 
 impl World {

@@ -322,6 +322,7 @@ impl World {
             | LocalChange::Level
             | LocalChange::Security
             | LocalChange::Backup
+            | LocalChange::Schedules
             | LocalChange::DynamicConfigs => {}
         }
         self.running(id).must_reassign = true;

@@ -356,7 +356,8 @@ impl World {
                 self.promise_made(id, group, job.ticket.as_ref().map(|it| it.up_to()));
                 self.running(id).jobs.insert(group, job);
                 self.record_members(id, group);
-                let millis = if self.random.per_mille(20) { 400 } else { 8 };
+                let is_slow = !self.is_undisturbed() && self.random.per_mille(20);
+                let millis = if is_slow { 400 } else { 8 };
                 self.within(millis, Event::Local(id, lifetime, Local::Persist(group)));
             }
             Output::Job { group, job } => {

@@ -21,6 +21,9 @@ impl World {
         if self.clock_faults == ClockFaults::OnlyJumps {
             return self.jump_all_clocks();
         }
+        if self.queues.is_rate_trial {
+            return self.kill_paced_leader();
+        }
         if self.inject_full_disks() {
             return;
         }
@@ -48,11 +51,7 @@ impl World {
                 .clone()
                 .into_iter()
                 .for_each(|id| self.power_cut(id)),
-            9..16 => {
-                self.counts.kills += 1;
-                self.kill(id, "killed");
-                self.reset_connections(id);
-            }
+            9..16 => self.kill_process(id),
             16..24 => directory
                 .root
                 .cut_at(Some(directory.root.syncs() + self.random.below(30))),
@@ -75,6 +74,12 @@ impl World {
                 self.correct_clocks();
             }
         }
+    }
+
+    pub(super) fn kill_process(&mut self, id: NodeId) {
+        self.counts.kills += 1;
+        self.kill(id, "killed");
+        self.reset_connections(id);
     }
 
     fn reset_connections(&mut self, from: NodeId) {

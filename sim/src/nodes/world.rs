@@ -235,6 +235,8 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         Scenario::FullDisks => world.prepare_full_disks(plan),
         Scenario::FullLinks => world.prepare_full_links(),
         Scenario::Queues => world.prepare_queues(),
+        Scenario::Schedules => world.prepare_schedules(plan.seed),
+        Scenario::Rate => world.prepare_rate_trial(),
         Scenario::Backups => world.prepare_backups(plan),
         Scenario::Tiers => world.prepare_tiers(plan),
         Scenario::Mirrors => world.prepare_mirrors(plan.faults_millis),
@@ -256,7 +258,12 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
 fn shape(scenario: Scenario, plan: &Plan, random: &mut Random) -> (Changes, i32) {
     match scenario {
         Scenario::Pair => (Changes::Pair, 2),
-        Scenario::FullLinks => (Changes::None, 3),
+        Scenario::FullLinks | Scenario::Rate => (Changes::None, 3),
+        Scenario::Schedules => match plan.seed % 8 {
+            4 => (Changes::Any, 1),
+            6 => (Changes::Redundant, 3),
+            _ => (Changes::None, 3),
+        },
         Scenario::Backups | Scenario::Tiers if plan.seed.is_multiple_of(5) => {
             (Changes::Redundant, 3)
         }
@@ -379,7 +386,7 @@ impl World {
             Event::Transact(instance) => self.transact(instance)?,
             Event::Late(request) => self.deliver_request(request)?,
             Event::ConsumeCommitted => self.consume_committed()?,
-            Event::Queue(event) => self.on_queue_event(&event)?,
+            Event::Queue(event) => self.on_queue_event(event)?,
             Event::Backup(event) => self.on_backup_event(*event)?,
             Event::Mirror(event) => self.on_mirror_event(event)?,
             Event::Link(event) => self.on_link_event(event),

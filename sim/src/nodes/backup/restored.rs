@@ -197,6 +197,8 @@ fn read_timetable(replica: &Replica<Disk>, index: LogIndex) -> Option<Vec<DueJob
         | Change::Claim(..)
         | Change::Mirror(_)
         | Change::Ids(_)
-        | Change::Removals(_) => None,
+        | Change::Removals(_)
+        | Change::Positions(_)
+        | Change::Detail(_) => None,
     }
 }

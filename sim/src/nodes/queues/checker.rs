@@ -12,6 +12,7 @@ use crate::checkers::Broken;
 use crate::clock::Time;
 use crate::nodes::backup::Partition;
 
+pub(super) mod endings;
 mod ids;
 #[cfg(test)]
 mod tests;
@@ -84,6 +85,10 @@ struct Job {
     possible_accepts: Vec<Time>,
     accepted: Option<Exchange>,
     has_dead_letter: bool,
+    /// The offsets of its acknowledged dead letters.
+    letters: Vec<u64>,
+    /// Whether it is a dead letter that has become a job again.
+    is_redriven: bool,
     reservation: Option<Reservation>,
     /// The number of cancellations that may have taken effect, or still may.
     possible_cancellations: u32,

@@ -18,11 +18,7 @@ use crate::nodes::world::World;
 
 impl World {
     /// Retention may remove the unfinished jobs of a plain group, but not those of a queue.
-    pub(in crate::nodes) fn check_log_start(
-        &mut self,
-        group: GroupId,
-        start: u64,
-    ) -> Result<(), Broken> {
+    pub(super) fn check_log_start(&mut self, group: GroupId, start: u64) -> Result<(), Broken> {
         for number in 0..self.queues.shares.len() {
             let share = &self.queues.shares[number];
             if start <= share.log_start
@@ -90,6 +86,11 @@ impl World {
                         "replicas of group {group} have equal logs, but different ids of jobs"
                     ));
                 }
+                if replica.positions() != other.positions() {
+                    return Err(format!(
+                        "replicas of group {group} have equal logs, but different positions of schedules"
+                    ));
+                }
                 let mut timetables = ledgers
                     .values()
                     .flat_map(|ledger| ledger.timetables.values());
@@ -112,7 +113,11 @@ impl World {
             .shares
             .iter()
             .find_map(|it| it.unfinished_job(self.log_end_of(it)));
-        unfinished.or_else(|| is_sending.then(|| "a queue takes no jobs".to_owned()))
+        let is_measuring = self.queues.has_rate();
+        unfinished
+            .or_else(|| is_sending.then(|| "a queue takes no jobs".to_owned()))
+            .or_else(|| is_measuring.then(|| "a rate is being checked".to_owned()))
+            .or_else(|| self.queues.schedules.as_ref()?.silent_schedule())
     }
 
     fn log_end_of(&self, share: &SharePartition) -> Offset {

@@ -7,16 +7,19 @@ use bytes::Bytes;
 use laminarmq_kafka::batch::{CheckedBatch, Record};
 use laminarmq_replica::queues::{BatchIds, IdHash};
 use laminarmq_replica::{FetchPlan, GroupId};
-use laminarmq_shard::queues::{Answer, Holder, Jobs, Progress, QueueRequest, QueueTime, Request};
+use laminarmq_shard::queues::{
+    Answer, Holder, Jobs, Progress, QueueRequest, QueueTime, Request, ScheduleRequest, Standing,
+};
 use laminarmq_shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
+use laminarmq_types::queues::schedules::Clock;
 use laminarmq_types::queues::{Kind, Policy, RemovedIds, Run, ids};
 use laminarmq_types::time::millis;
 
 use super::QueueEvent;
 use super::checker::{Content, Exchange};
-use super::mover::Letters;
+use super::mover::{FailedJobs, Letters};
 use super::operator::PURGED_JOBS_MAX;
 use super::records::{decode, numbers, true_wall_ms};
 use super::redriver::Redrive;
@@ -35,7 +38,7 @@ pub(super) struct Target {
     pub(super) share: usize,
     pub(super) node: NodeId,
     pub(super) group: GroupId,
-    term: u32,
+    pub(super) term: u32,
 }
 
 /// A request to a share partition.
@@ -48,6 +51,8 @@ pub(in crate::nodes) struct QueueCall {
 pub(super) enum Caller {
     Worker(WorkerCall),
     Mover,
+    /// The mover again, which needs the details of these jobs.
+    DetailReader(FailedJobs),
     Describer,
     /// With the end of the purge.
     Purger(u64, RemovedIds),
@@ -56,6 +61,10 @@ pub(super) enum Caller {
     /// With the offset of the old job.
     Replacer(u64),
     Redriver(Holder),
+    /// With the offset of the job.
+    Viewer(u64),
+    /// With the time of its round.
+    Scheduler(Clock),
     Nobody,
 }
 
@@ -75,6 +84,13 @@ pub(super) enum Sender {
     },
     Mover(Letters),
     Redriver(Box<Redrive>),
+    Scheduler,
+}
+
+impl From<Sender> for AppendCall {
+    fn from(sender: Sender) -> Self {
+        Self::Queue(QueueAppend(sender))
+    }
 }
 
 impl World {
@@ -90,7 +106,7 @@ impl World {
     }
 
     /// The share partitions that a node claims to lead.
-    fn shares_led_by(&self, node: NodeId) -> Vec<Target> {
+    pub(super) fn shares_led_by(&self, node: NodeId) -> Vec<Target> {
         let target = |share: usize| {
             let of = &self.queues.shares[share];
             let group = self.state_of(node)?.topic(of.topic)?.partitions[of.partition].group;
@@ -124,16 +140,26 @@ impl World {
             now: self.time_for_queues(target.node, target.group),
             request,
         };
-        let call = QueueCall {
+        let input = QueueInput::Request(request, self.reply_to(caller, target));
+        self.pass_to_queues(target.node, target.group, input);
+    }
+
+    pub(super) fn ask_for_schedules(
+        &mut self,
+        target: Target,
+        request: ScheduleRequest,
+        caller: Caller,
+    ) {
+        let input = QueueInput::Schedules(request, self.reply_to(caller, target));
+        self.pass_to_queues(target.node, target.group, input);
+    }
+
+    fn reply_to(&self, caller: Caller, target: Target) -> QueueReply {
+        QueueReply::Client(QueueCall {
             target,
             asked: self.clock.now(),
             caller,
-        };
-        self.pass_to_queues(
-            target.node,
-            target.group,
-            QueueInput::Request(request, QueueReply::Client(call)),
-        );
+        })
     }
 
     pub(in crate::nodes) fn pass_to_queues(
@@ -261,7 +287,16 @@ impl World {
                 self.on_letters_leased(target, holder, jobs)?;
             }
             (Caller::Replacer(old), Some(Answer::Job(Ok(_)))) => self.send_replacement(target, old),
-            (Caller::Mover, Some(Answer::Jobs(jobs))) => self.send_letters(target, jobs)?,
+            (Caller::Mover, Some(Answer::Jobs(jobs))) => self.on_failed_jobs(target, jobs)?,
+            (Caller::DetailReader(failed), Some(Answer::Details(plans))) => {
+                self.send_letters(target, &failed, plans)?;
+            }
+            (Caller::Viewer(offset), Some(Answer::Shown(_, Standing::Finished(fate)))) => {
+                self.on_shown_finished(target, offset, fate)?;
+            }
+            (Caller::Scheduler(clock), Some(Answer::Schedules(statuses))) => {
+                self.on_positions(target, clock, statuses)?;
+            }
             (Caller::Describer, Some(Answer::Progress(Some(progress)))) => {
                 self.on_progress(target, &progress);
             }
@@ -347,7 +382,7 @@ impl World {
                 ack: Ack::Quorum { min_in_sync: 1 },
                 roll_before_ms: None,
                 ids,
-                reply: Some(AppendCall::Queue(QueueAppend(sender))),
+                reply: Some(sender.into()),
             }));
         }
     }
@@ -381,6 +416,8 @@ impl World {
             Sender::Replacer { job, .. } => self.expect_jobs(DELAYED, offset, &[job]),
             Sender::Mover(letters) => self.on_letters_stored(letters, offset),
             Sender::Redriver(redrive) => self.on_redriven(redrive, offset),
+            // Its checker reads the log.
+            Sender::Scheduler => Ok(()),
         }
     }
 }

@@ -7,26 +7,34 @@ mod host;
 mod mover;
 mod operator;
 mod producers;
+mod rate_checker;
+mod rates;
 mod records;
 mod redriver;
 mod replacer;
+mod schedules;
 mod setup;
 mod skews;
 mod workers;
 
+use laminarmq_replica::GroupId;
+use laminarmq_shard::PartitionStatus;
 use laminarmq_shard::queues::{Progress, QueueLimits};
+use laminarmq_types::ids::NodeId;
 use laminarmq_types::queues::Policy;
 
 use self::checker::Checker;
 pub(super) use self::checks::identify_log;
 pub(super) use self::host::{QueueAppend, QueueCall};
 use self::producers::Producer;
+use self::rate_checker::RateChecker;
+use self::schedules::{Proposal, Schedules};
 use self::workers::Worker;
 use super::world::{Event, World};
 use crate::checkers::Broken;
 use crate::clock::Time;
 
-/// Empty, unless the scenario is that of queues.
+/// Empty, unless the scenario has queues.
 #[derive(Default)]
 pub(super) struct QueueClients {
     shares: Vec<SharePartition>,
@@ -39,6 +47,10 @@ pub(super) struct QueueClients {
     pub(super) limits: QueueLimits,
     /// For the share groups of each node, in bytes.
     pub(super) memory_max: u64,
+    /// Set in their scenario.
+    schedules: Option<Schedules>,
+    /// Whether the scenario is the [trial of a rate](rates).
+    pub(super) is_rate_trial: bool,
 }
 
 /// A partition as one share group sees it.
@@ -50,6 +62,8 @@ struct SharePartition {
     /// The topic of its dead letters.
     destination: Option<&'static str>,
     checker: Checker,
+    /// Set while it has a rate.
+    rate: Option<RateChecker>,
     /// The greatest log start offset of any replica.
     log_start: u64,
     /// What its leader has last reported.
@@ -65,6 +79,9 @@ pub(super) enum QueueEvent {
     Describe,
     Operate,
     Check,
+    BeginRounds,
+    LateProposal(Box<Proposal>),
+    JumpClocks,
 }
 
 impl QueueClients {
@@ -76,10 +93,16 @@ impl QueueClients {
         if self.is_empty() {
             return Vec::new();
         }
+        let of_schedules = [QueueEvent::BeginRounds, QueueEvent::JumpClocks];
         (0..self.producers.len())
             .map(QueueEvent::Produce)
             .chain((0..self.workers.len()).map(QueueEvent::Work))
             .chain([QueueEvent::Describe, QueueEvent::Operate, QueueEvent::Check])
+            .chain(
+                of_schedules
+                    .into_iter()
+                    .filter(|_| self.schedules.is_some()),
+            )
             .map(Event::Queue)
             .collect()
     }
@@ -116,18 +139,34 @@ impl SharePartition {
 }
 
 impl World {
-    pub(super) fn on_queue_event(&mut self, event: &QueueEvent) -> Result<(), Broken> {
-        match *event {
+    pub(super) fn on_queue_event(&mut self, event: QueueEvent) -> Result<(), Broken> {
+        match event {
             QueueEvent::Produce(producer) => self.send_jobs(producer),
             QueueEvent::Work(worker) => self.work(worker),
             QueueEvent::Describe => self.describe_shares(),
+            QueueEvent::Operate if self.queues.is_rate_trial => {}
             QueueEvent::Operate => self.operate_queues(),
             QueueEvent::Check => {
                 self.within(400, Event::Queue(QueueEvent::Check));
                 self.collect_committed_jobs()?;
                 self.compare_ledgers()?;
+                self.end_rate()?;
             }
+            QueueEvent::BeginRounds => self.begin_rounds(),
+            QueueEvent::LateProposal(proposal) => self.send_late_proposal(*proposal),
+            QueueEvent::JumpClocks => self.jump_for_schedules(),
         }
         Ok(())
+    }
+
+    pub(super) fn observe_queue(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        status: &PartitionStatus,
+    ) -> Result<(), Broken> {
+        self.observe_term(group, status);
+        self.collect_scheduled_jobs(id, group)?;
+        self.check_log_start(group, status.start_offset.get())
     }
 }

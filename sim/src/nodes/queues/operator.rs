@@ -1,9 +1,10 @@
-//! An operator who purges, pauses and redrives queues, cancels and replaces jobs, and transfers leaderships. The operator also
-//! starts, resets and deletes a further group on their partitions.
+//! An operator who purges, pauses and redrives queues, shows, cancels and replaces jobs, and transfers leaderships. The operator
+//! also starts, resets and deletes a further group on their partitions.
 
 use std::ops::Range;
 
 use laminarmq_replica::Offset;
+use laminarmq_replica::queues::Fate;
 use laminarmq_shard::Input;
 use laminarmq_shard::queues::Request;
 use laminarmq_types::queues::{JobAction, Kind, Policy, Position, RemovedIds};
@@ -12,6 +13,7 @@ use super::QueueEvent;
 use super::checker::Exchange;
 use super::host::{Caller, Target};
 use super::setup::ORDERED;
+use crate::checkers::Broken;
 use crate::nodes::world::{Event, World};
 
 pub(super) const PURGED_JOBS_MAX: u64 = 12;
@@ -32,6 +34,9 @@ impl World {
             return;
         };
         let is_queue = self.queues.shares[share].policy.kind == Kind::Queue;
+        if is_queue {
+            self.show_jobs(target);
+        }
         match self.random.below(100) {
             0..6 => self.purge(target),
             6..16 => self.begin_redrive(),
@@ -94,6 +99,27 @@ impl World {
                     .extend(share.checker.contents(offsets.clone()).cloned());
             }
         }
+    }
+
+    fn show_jobs(&mut self, target: Target) {
+        let known = self.queues.shares[target.share].checker.known_jobs();
+        for _ in 0..known.len().min(4) {
+            let offset = self.random.pick(&known);
+            let request = Request::Job(Offset(offset), JobAction::Show);
+            self.ask_share(target, request, Caller::Viewer(offset));
+        }
+    }
+
+    pub(super) fn on_shown_finished(
+        &mut self,
+        target: Target,
+        offset: u64,
+        fate: Option<Fate>,
+    ) -> Result<(), Broken> {
+        self.counts.shown_accepted += u64::from(fate == Some(Fate::Accepted));
+        self.counts.shown_cancelled += u64::from(fate == Some(Fate::Cancelled));
+        self.counts.shown_dead += u64::from(matches!(fate, Some(Fate::Dead { .. })));
+        self.queues.shares[target.share].check(|checker| checker.shown_finished(offset, fate))
     }
 
     fn act_on_job(&mut self, target: Target) {

@@ -6,6 +6,7 @@ use laminarmq_shard::{Appended, Duplicate};
 use super::QueueEvent;
 use super::checker::{Content, Original};
 use super::host::Sender;
+use super::rates::TRIAL_BACKLOG;
 use super::records::{encode, true_wall_ms};
 use super::setup::{DELAYED, ORDERED};
 use crate::checkers::Broken;
@@ -40,7 +41,11 @@ impl World {
         }
         let pause = self.random.pick(&[10, 300, 2_500]);
         self.within(pause, Event::Queue(QueueEvent::Produce(producer)));
-        let count = self.random.pick(&[1, 1, 2, 4, 12]);
+        let count = if self.lacks_backlog() {
+            150
+        } else {
+            self.random.pick(&[1, 1, 2, 4, 12])
+        };
         let mut jobs = self.jobs_to_repeat(producer);
         jobs.extend((jobs.len()..count).map(|_| self.next_job(producer)));
         self.queues.producers[producer].to_repeat.clone_from(&jobs);
@@ -61,6 +66,10 @@ impl World {
                 sent: now,
             },
         );
+    }
+
+    fn lacks_backlog(&self) -> bool {
+        self.queues.is_rate_trial && self.counts.jobs < TRIAL_BACKLOG
     }
 
     fn jobs_to_repeat(&mut self, producer: usize) -> Vec<Content> {
@@ -106,7 +115,7 @@ impl World {
         jobs: &[Content],
         sent: Time,
     ) -> Result<(), Broken> {
-        self.queues.producers[producer].is_done = self.is_calm();
+        self.queues.producers[producer].is_done = self.is_calm() && !self.lacks_backlog();
         let topic = self.queues.producers[producer].topic;
         for (index, job) in (0..).zip(jobs) {
             let offset = appended.base_offset.get() + u64::from(index);

@@ -66,10 +66,14 @@ pub(super) fn decode(bytes: Bytes) -> Result<BTreeMap<u64, Record>, Broken> {
     Ok(records)
 }
 
+pub(super) fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
+    let found = record.headers.iter().find(|it| it.key == name)?;
+    str::from_utf8(found.value.as_deref()?).ok()
+}
+
 pub(super) fn content_of(record: &Record) -> Content {
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-    let header = record.headers.iter().find(|it| it.key == DUE_HEADER);
-    let due_ms = header.and_then(|it| text(it.value.as_ref()?).parse::<i64>().ok());
+    let due_ms = header(record, DUE_HEADER).and_then(|it| it.parse::<i64>().ok());
     Content {
         key: record.key.as_ref().map(text),
         value: record.value.as_ref().map(text).unwrap_or_default(),

@@ -133,9 +133,7 @@ impl World {
             .iter()
             .filter(|(_, content)| redrive.jobs.contains(content))
         {
-            self.queues.shares[redrive.share]
-                .checker
-                .cancellation_requested(*offset);
+            self.queues.shares[redrive.share].checker.redriven(*offset);
         }
         redrive.round.stored();
         self.continue_redrive(redrive)
@@ -155,6 +153,7 @@ impl World {
                 offsets: offset..offset.next(),
                 outcome,
                 reason: None,
+                detail: None,
             }
         });
         if let Some(target) = self.connect_to_share(redrive.share) {

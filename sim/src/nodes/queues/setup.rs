@@ -7,9 +7,13 @@ use laminarmq_types::queues::{Backoff, Kind, OnFailure, Order, Policy};
 
 use super::checker::Checker;
 use super::producers::Producer;
+use super::rates::{PACED, TRIAL_PER_SECOND, TRIAL_WORKERS};
+use super::schedules::{SCHEDULED, Schedules};
 use super::workers::Worker;
 use super::{QueueClients, SharePartition};
 use crate::clock::Time;
+use crate::nodes::clocks::ClockFaults;
+use crate::nodes::topics::TopicClients;
 use crate::nodes::transactions::{OUTPUT_PARTITIONS, OUTPUTS, TransactionClients};
 use crate::nodes::world::World;
 use crate::random::Random;
@@ -51,8 +55,8 @@ impl World {
             queue(DELAYED, vary(Policy::QUEUE, random), Some(DELAYED_LETTERS)),
             queue(ORDERED, vary(ordered, random), Some(ORDERED_LETTERS)),
             plain_group(random),
-            dead_letter_queue(DELAYED_LETTERS, random),
-            dead_letter_queue(ORDERED_LETTERS, random),
+            retrying_queue(DELAYED_LETTERS, random),
+            retrying_queue(ORDERED_LETTERS, random),
         ];
         if random.per_mille(333) {
             self.transactions = TransactionClients::new();
@@ -61,25 +65,63 @@ impl World {
                 partition,
                 ..queue(OUTPUTS, policy, Some(OUTPUT_LETTERS))
             }));
-            shares.push(dead_letter_queue(OUTPUT_LETTERS, random));
+            shares.push(retrying_queue(OUTPUT_LETTERS, random));
         }
-        let workers = 0..shares.len() * WORKERS_PER_SHARE;
-        self.queues = QueueClients {
-            workers: workers
-                .map(|it| Worker::new(it / WORKERS_PER_SHARE))
-                .collect(),
-            shares,
-            producers: [DELAYED, DELAYED, ORDERED].map(Producer::new).into(),
-            sessions: 0,
+        self.queues = QueueClients::new(shares, &[DELAYED, DELAYED, ORDERED], random);
+    }
 
-            retention: random.pick(&RETENTIONS),
-            limits: limits(random),
-            memory_max: random.pick(&[24 << 10, u64::MAX, u64::MAX]),
+    /// One queue gets the jobs of schedules, and another one has a rate.
+    pub(in crate::nodes) fn prepare_schedules(&mut self, seed: u64) {
+        self.clock_faults = ClockFaults::OfScenario;
+        self.topics = TopicClients::new(1, &[2]);
+        let random = &mut self.random;
+        let per_second = random.pick(&[2, 5, 10]);
+        let burst = random.pick(&[1, 1, 4]);
+        let shares = vec![
+            retrying_queue(SCHEDULED, random),
+            retrying_queue(PACED, random).with_rate(per_second, burst),
+        ];
+        self.queues = QueueClients {
+            schedules: Some(Schedules::new(seed, random)),
+            ..QueueClients::new(shares, &[PACED], random)
+        };
+    }
+
+    pub(in crate::nodes) fn prepare_rate_trial(&mut self) {
+        self.repair_network();
+        self.topics = TopicClients::new(1, &[2]);
+        self.fault_every_millis = 100;
+        let share = retrying_queue(PACED, &mut self.random).with_rate(TRIAL_PER_SECOND, 1);
+        let mut clients = QueueClients::new(vec![share], &[PACED], &mut self.random);
+        clients.shares[0].policy.held_max = Policy::QUEUE.held_max;
+        self.queues = QueueClients {
+            workers: (0..TRIAL_WORKERS).map(|_| Worker::new(0)).collect(),
+            retention: &[],
+            limits: QueueLimits::DEFAULT,
+            memory_max: u64::MAX,
+            is_rate_trial: true,
+            ..clients
         };
     }
 }
 
 impl QueueClients {
+    /// There is a producer for each entry of `written`.
+    fn new(shares: Vec<SharePartition>, written: &[&'static str], random: &mut Random) -> Self {
+        let workers = 0..shares.len() * WORKERS_PER_SHARE;
+        Self {
+            workers: workers
+                .map(|it| Worker::new(it / WORKERS_PER_SHARE))
+                .collect(),
+            shares,
+            producers: written.iter().copied().map(Producer::new).collect(),
+            retention: random.pick(&RETENTIONS),
+            limits: limits(random),
+            memory_max: random.pick(&[24 << 10, u64::MAX, u64::MAX]),
+            ..Self::default()
+        }
+    }
+
     pub(in crate::nodes) fn topics(&self) -> impl Iterator<Item = &'static str> {
         self.shares.iter().map(|it| it.topic)
     }
@@ -113,13 +155,15 @@ fn queue(topic: &'static str, policy: Policy, destination: Option<&'static str>)
             Order::None => Checker::default(),
             Order::Key => Checker::ordered_per_key().with_ids(),
         },
+        rate: None,
         log_start: 0,
         progress: None,
         mover_busy_until: Time::default(),
     }
 }
 
-fn dead_letter_queue(topic: &'static str, random: &mut Random) -> SharePartition {
+/// It has no dead letters.
+fn retrying_queue(topic: &'static str, random: &mut Random) -> SharePartition {
     let policy = Policy {
         on_failure: OnFailure::Retry,
         ..vary(Policy::QUEUE, random)

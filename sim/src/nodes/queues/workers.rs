@@ -15,6 +15,7 @@ use laminarmq_types::queues::{Kind, OnFailure, Order, Outcome, Policy};
 use laminarmq_types::time::millis;
 
 use super::QueueEvent;
+use super::checker::endings::{PLAIN_REASON, REJECTED, detail_of};
 use super::checker::{Delivery, Exchange, Grant, Verdict};
 use super::host::{Caller, Target};
 use super::records::{content_of, numbers};
@@ -107,7 +108,9 @@ impl World {
             let stall = self.random.below(6_000);
             self.queues.workers[worker].busy_until = self.clock.now().after_millis(stall);
         }
-        self.within(120, Event::Queue(QueueEvent::Work(worker)));
+        // A worker that is woken asks only at its next turn, and a rate makes up for at most one interval of that delay.
+        let pause = if self.queues.is_rate_trial { 30 } else { 120 };
+        self.within(pause, Event::Queue(QueueEvent::Work(worker)));
         self.send_as_worker(worker);
         if self.random.per_mille(200) {
             // Both requests reach the shard in one step, and share an entry.
@@ -228,16 +231,30 @@ impl World {
                 Some(last) if last.outcome == outcome && last.offsets.end.get() == offset => {
                     last.offsets.end = Offset(offset + 1);
                 }
-                _ => chosen.push(Acknowledgement {
-                    holder,
-                    offsets: Offset(offset)..Offset(offset + 1),
-                    outcome,
-                    reason: offset.is_multiple_of(2).then(|| "failed".into()),
-                }),
+                _ => {
+                    let reason = self.choose_reason(outcome);
+                    chosen.push(Acknowledgement {
+                        holder,
+                        offsets: Offset(offset)..Offset(offset + 1),
+                        outcome,
+                        detail: reason.as_deref().and_then(detail_of).map(Arc::from),
+                        reason: reason.map(Arc::from),
+                    });
+                }
             }
         }
         self.note(format_args!("worker {worker} sends {chosen:?}"));
         chosen
+    }
+
+    fn choose_reason(&mut self, outcome: Outcome) -> Option<String> {
+        let now = self.clock.now().0;
+        match (self.random.below(3), outcome) {
+            (0, _) => None,
+            (1, Outcome::Reject) => Some(format!("{REJECTED} at {now}")),
+            (1, Outcome::Release { .. }) => Some(format!("released at {now}")),
+            _ => Some(PLAIN_REASON.to_owned()),
+        }
     }
 
     fn choose_outcome(&mut self, offset: u64) -> Outcome {
@@ -263,6 +280,9 @@ impl World {
         exchange: Exchange,
         answer: Option<Answer<Disk>>,
     ) -> Result<(), Broken> {
+        if let Some(Answer::Jobs(jobs)) = &answer {
+            self.check_rate(target, jobs)?;
+        }
         let worker = &mut self.queues.workers[call.worker];
         if worker.requests != call.number {
             return Ok(());
