@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
-use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX};
+use laminarmq_control::limits::{CONTROL_REQUEST_BYTES_MAX, JOB_WAIT_MAX, JOBS_MAX};
+use laminarmq_control::queues::DETAIL_BYTES_MAX;
 
-/// Each running command needs up to two file descriptors of the worker, which usually may have 1024.
+/// Each running command needs up to three file descriptors of the worker, which usually may have 1024.
 pub(super) const CONCURRENCY_MAX: u16 = 256;
+
+/// Maximum number of pipes for the standard error: those of the running commands, and those that their children have kept. Further
+/// commands inherit the standard error, and their failures have no detail.
+pub(super) const STDERR_PIPES_MAX: usize = CONCURRENCY_MAX as usize + 128;
 
 /// For how long a request is repeated: longer than an election, or the restart of a node.
 pub(super) const RETRY_TIME: Duration = Duration::from_secs(30);
@@ -27,5 +32,7 @@ pub(super) const JOB_WAIT: Duration = Duration::from_secs(5);
 pub(super) const SUGGESTION_WAIT_MAX: Duration = Duration::from_secs(5);
 
 const _: () = assert!(CONCURRENCY_MAX as usize <= JOBS_MAX);
+// A control character takes six bytes in JSON, and the rest of an outcome less than 4 KiB.
+const _: () = assert!(6 * DETAIL_BYTES_MAX + 4096 <= CONTROL_REQUEST_BYTES_MAX as usize);
 const _: () = assert!(JOB_WAIT.as_millis() <= JOB_WAIT_MAX.as_millis());
 const _: () = assert!(JOB_WAIT.as_millis() < RESPONSE_WAIT_MAX.as_millis());

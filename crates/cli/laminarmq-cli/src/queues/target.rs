@@ -1,5 +1,6 @@
 //! The queue that a command names, and the messages of its errors.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -34,15 +35,23 @@ impl Target {
 /// A queue that may not exist.
 pub(super) struct Queue {
     pub(super) name: String,
-    pub(super) client: QueueClient,
+    pub(super) client: Arc<QueueClient>,
 }
 
 impl Queue {
     pub(super) async fn connect(brokers: &BrokerArgs, name: &str) -> Result<Self, Failure> {
         Ok(Self {
             name: name.to_owned(),
-            client: QueueClient::new(brokers.connect().await?).await?,
+            client: Arc::new(QueueClient::new(brokers.connect().await?).await?),
         })
+    }
+
+    /// Another queue of the cluster, on the same connections.
+    pub(super) fn sibling(&self, name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            client: Arc::clone(&self.client),
+        }
     }
 
     /// Sends a request once.

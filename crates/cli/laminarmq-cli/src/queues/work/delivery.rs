@@ -3,6 +3,7 @@
 use super::running::Ending;
 use std::convert::Infallible;
 use std::io;
+use std::pin::pin;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use laminarmq_text::output;
 use laminarmq_text::output::closed_pipe::is_output_closed;
 
 use super::program::Process;
+use super::stderr::Relay;
 use crate::interrupt::Interrupt;
 use crate::queues::client::{Retries, millis};
 use crate::queues::limits::{RESPONSE_WAIT_MAX, RESPONSE_WAIT_MIN, RETRY_TIME};
@@ -68,10 +70,11 @@ impl Delivery {
     /// Waits for the command, and finishes with the outcome that its exit code stands for.
     pub(super) async fn supervise(
         self,
-        process: Process,
+        (process, stderr): (Process, Relay),
         ended: watch::Sender<Option<Ending>>,
     ) -> Option<Outcome> {
-        let ending = self.ending_of(self.hold_during(self.watch(process)).await);
+        let (status, detail) = self.hold_during(self.run(process, stderr)).await;
+        let ending = self.ending_of(status, detail);
         ended.send_replace(Some(ending.clone()));
         self.finish(ending).await
     }
@@ -87,6 +90,20 @@ impl Delivery {
             result = work => result,
             never = self.keep_lease() => match never {},
         }
+    }
+
+    /// Returns how the command has ended, and the end of its standard error.
+    async fn run(
+        &self,
+        process: Process,
+        mut stderr: Relay,
+    ) -> (io::Result<ExitStatus>, Option<String>) {
+        let mut exit = pin!(self.watch(process));
+        let status = tokio::select! {
+            status = &mut exit => status,
+            () = stderr.run() => exit.await,
+        };
+        (status, stderr.finish().await)
     }
 
     async fn watch(&self, mut process: Process) -> io::Result<ExitStatus> {
@@ -105,8 +122,9 @@ impl Delivery {
     }
 
     /// Returns the outcome if the broker has confirmed it.
-    pub(super) async fn finish(self, (outcome, reason): Ending) -> Option<Outcome> {
-        let Err(error) = self.acknowledge(outcome, reason).await else {
+    pub(super) async fn finish(self, ending: Ending) -> Option<Outcome> {
+        let outcome = ending.outcome;
+        let Err(error) = self.acknowledge(ending).await else {
             return Some(outcome);
         };
         output::warn(format_args!(
@@ -116,20 +134,16 @@ impl Delivery {
         None
     }
 
-    fn ending_of(&self, status: io::Result<ExitStatus>) -> Ending {
+    fn ending_of(&self, status: io::Result<ExitStatus>, detail: Option<String>) -> Ending {
         let (outcome, verb) = match status.as_ref().map(ExitStatus::code) {
-            Ok(Some(0)) => return (Outcome::Accept, None),
+            Ok(Some(0)) => return Outcome::Accept.into(),
             Ok(Some(EXIT_POSTPONE)) if self.postponement.is_some() => {
-                return (
-                    Outcome::Postpone {
-                        delay_ms: self.postponement.map(millis),
-                    },
-                    None,
-                );
+                let delay_ms = self.postponement.map(millis);
+                return Outcome::Postpone { delay_ms }.into();
             }
             Ok(Some(EXIT_REJECT)) => (Outcome::Reject, "rejected it"),
             // Each further command would fail too, whatever its job is.
-            _ if is_output_closed() => return (Outcome::Undelivered, None),
+            _ if is_output_closed() => return Outcome::Undelivered.into(),
             _ => (Outcome::Release { delay_ms: None }, "failed"),
         };
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
@@ -137,7 +151,11 @@ impl Delivery {
             "{}: the command {verb} ({status})",
             self.label
         ));
-        (outcome, Some(status))
+        Ending {
+            outcome,
+            reason: Some(status),
+            detail,
+        }
     }
 
     /// A command that loses its lease is not killed: half of its work may do more harm than all of it twice.
@@ -149,7 +167,7 @@ impl Delivery {
         loop {
             clock::pause((self.lease / LEASE_PARTS).saturating_sub(clock::now() - since)).await;
             since = clock::now();
-            if let Err(error) = self.acknowledge(extension, None).await
+            if let Err(error) = self.acknowledge(extension.into()).await
                 && !error.is_transient()
             {
                 output::warn(format_args!(
@@ -164,15 +182,12 @@ impl Delivery {
 
     /// Tries for as long as the lease may last. While no node serves the request, that time does not run, because the next leader
     /// extends the lease. After a signal it does, so that the worker ends.
-    async fn acknowledge(
-        &self,
-        outcome: Outcome,
-        reason: Option<String>,
-    ) -> Result<(), QueueError> {
+    async fn acknowledge(&self, ending: Ending) -> Result<(), QueueError> {
         let action = QueueAction::Report(vec![Verdict {
             receipt: self.receipt.clone(),
-            outcome,
-            reason,
+            outcome: ending.outcome,
+            reason: ending.reason,
+            detail: ending.detail,
         }]);
         let mut retries = Retries::begin();
         let mut outage_end = Duration::ZERO;

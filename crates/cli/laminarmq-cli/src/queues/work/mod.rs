@@ -3,6 +3,7 @@
 //! Invariants:
 //! - A job is accepted only after its command has exited with 0.
 //! - The worker takes only as many jobs as it can start at once. One that it does not start returns without using a delivery.
+//!   So no job waits in the worker while one of a higher priority arrives.
 //! - No command outlives the worker, and none starts while another one runs for its job, or for its key in an ordered queue.
 //! - A request for jobs is never abandoned at a signal, because its jobs would stay held until their leases end.
 
@@ -11,7 +12,9 @@ pub mod guard;
 mod outage;
 mod process_tree;
 mod program;
+mod queues;
 mod running;
+mod stderr;
 mod worker;
 
 use std::ffi::OsString;
@@ -26,20 +29,26 @@ use serde_json::json;
 
 use self::delivery::Tally;
 use self::program::{Input, Program};
+use self::queues::Targets;
 use self::worker::Worker;
 use super::limits::CONCURRENCY_MAX;
-use super::target::Target;
 use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq queue work mails -- ./send-mail
   laminarmq queue work thumbnails -j 8 -- python3 resize.py --width 200
+  laminarmq queue work urgent,mails -- ./send-mail
   laminarmq queue work mails --until-empty -- sh -c 'jq -r .to >> sent.txt'
 
 The job is the standard input of the command. Exit code 0 accepts it, and 65 moves it to the dead
 letters. After any other end it is retried, until it has had all deliveries of the queue.
-The command has the variables LAMINARMQ_QUEUE, LAMINARMQ_JOB_ID and LAMINARMQ_JOB_DELIVERIES.
+The worker prints the command's standard error, and a dead letter gets the last 8 KiB of it.
+The command has the variables LAMINARMQ_QUEUE, LAMINARMQ_JOB_ID and LAMINARMQ_JOB_DELIVERIES. For a
+job of a schedule, it also has LAMINARMQ_SCHEDULE and LAMINARMQ_SCHEDULE_DUE (milliseconds since 1970).
+
+With `urgent,mails`, the worker takes from `mails` only while `urgent` has no ready job. With
+`urgent:5,mails:1`, it asks `urgent` first five times out of six.
 
 The lease of a job is extended while its command runs; `timeout 10m COMMAND` limits that.
 The worker waits for brokers that are down. A job may arrive twice.
@@ -61,7 +70,7 @@ pub(crate) struct WorkArgs {
     /// Exit after this many deliveries, whatever their outcome
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max_jobs: Option<u64>,
-    /// Exit when the queue has no unfinished job; this waits for delayed jobs and for other workers
+    /// Exit when no queue has an unfinished job; this waits for delayed jobs and for other workers
     #[arg(short = 'e', long, alias = "exit")]
     until_empty: bool,
     /// Time after which a job returns if this worker is lost [default: the queue's]
@@ -82,7 +91,7 @@ pub(crate) struct WorkArgs {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
-    pub(super) target: Target,
+    pub(super) target: Targets,
     /// The program and its arguments; no shell interprets them
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
@@ -109,16 +118,24 @@ fn parse_postponement(text: &str) -> Result<Duration, String> {
 
 pub(super) async fn run(args: &WorkArgs) -> Result<(), Failure> {
     let program = Program::find(&args.command, args.input)?;
-    let queue = args.target.connect().await?;
-    // The worker is patient with errors; a wrong name must fail at once.
-    let policy = queue.describe().await?.policy;
-    if policy.is_paused {
-        output::note(format_args!(
-            "queue `{}` is paused; waiting for `laminarmq queue resume`",
-            queue.name
-        ));
+    let queues = args.target.connect().await?;
+    let mut orders = Vec::new();
+    for queue in &queues.each {
+        // The worker is patient with errors; a wrong name must fail at once.
+        let policy = queue.describe().await?.policy;
+        if policy.is_paused {
+            let end = match policy.paused_until_ms {
+                Some(_) => "the end of the pause",
+                None => "`laminarmq queue resume`",
+            };
+            output::note(format_args!(
+                "queue `{}` is paused; waiting for {end}",
+                queue.name
+            ));
+        }
+        orders.push(policy.order);
     }
-    let mut worker = Worker::new(args, queue, policy.order, program)?;
+    let mut worker = Worker::new(args, queues, &orders, program)?;
     let ended = worker.run().await;
     ended.and(report(args, &worker.finish().await?))
 }
@@ -134,7 +151,7 @@ fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.target.json.json {
         out.json(&json!({
-            "queue": args.target.name,
+            "queue": args.target.label(),
             "accepted": accepted,
             "released": released,
             "rejected": rejected,

@@ -1,4 +1,4 @@
-//! Starts the command of a worker. No byte of a job becomes an argument or a variable.
+//! Starts the command of a worker. No byte of a job becomes an argument or a variable, except the valid name of a schedule.
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
@@ -6,12 +6,13 @@ use std::fmt::Display;
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::process::ExitStatus;
+use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{env, io};
 
 use clap::ValueEnum;
 use laminarmq_control::queues::Job;
+use laminarmq_control::queues::schedules::{check_name, origin_of};
 use laminarmq_text::failure::Failure;
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, WaitId, WaitIdOptions, test_kill_process_group, waitid};
@@ -19,7 +20,11 @@ use tokio::process::{Child, Command};
 
 use super::guard::{self, Guard};
 use super::process_tree;
+use super::stderr::{Pipes, Relay};
 use crate::queues::peek::job_json;
+
+const SCHEDULE_VARIABLE: &str = "LAMINARMQ_SCHEDULE";
+const DUE_VARIABLE: &str = "LAMINARMQ_SCHEDULE_DUE";
 
 /// The form in which a command reads its job.
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -32,6 +37,7 @@ pub(super) struct Program {
     name: OsString,
     arguments: Vec<OsString>,
     input: Input,
+    pipes: Pipes,
     pub(super) groups: ProcessGroups,
 }
 
@@ -68,13 +74,16 @@ impl Program {
             name: name.clone(),
             arguments: arguments.to_vec(),
             input,
+            pipes: Pipes::new(),
             groups: ProcessGroups::new()
                 .map_err(|error| cannot_start(guard::NAME.as_ref(), error))?,
         })
     }
 
-    pub(super) fn start(&self, queue: &str, job: &Job) -> Result<Process, Failure> {
-        let child = self.spawn(queue, job).map_err(|error| {
+    pub(super) fn start(&self, queue: &str, job: &Job) -> Result<(Process, Relay), Failure> {
+        let permit = self.pipes.reserve();
+        let stderr = (permit.as_ref()).map_or_else(Stdio::inherit, |_| Stdio::piped());
+        let mut child = self.spawn(queue, job, stderr).map_err(|error| {
             cannot_start(&self.name, error).hint(
                 "the job stays in the queue; check the program, and the first line of a script",
             )
@@ -82,14 +91,16 @@ impl Program {
         let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let id = id.expect("a child has an id until it is waited for");
         self.groups.add(id);
-        Ok(Process {
+        let relay = Relay::new(child.stderr.take().zip(permit));
+        let process = Process {
             child,
             id,
             groups: self.groups.clone(),
-        })
+        };
+        Ok((process, relay))
     }
 
-    fn spawn(&self, queue: &str, job: &Job) -> io::Result<Child> {
+    fn spawn(&self, queue: &str, job: &Job, stderr: Stdio) -> io::Result<Child> {
         let content = match self.input {
             Input::Value => job.record.value.clone().unwrap_or_default(),
             Input::Json => format!("{}\n", job_json(queue, job)).into(),
@@ -97,12 +108,23 @@ impl Program {
         // With a pipe, the command of a worker that is killed would take a part of its job for the whole.
         let stdin = unnamed_file()?;
         stdin.write_all_at(&content, 0)?;
-        Command::new(&self.name)
+        let mut command = Command::new(&self.name);
+        // Any sender can set these headers. The worker itself may be the command of a schedule's job.
+        match origin_of(&job.record).filter(|(name, _)| check_name(name).is_ok()) {
+            Some((name, due_ms)) => command
+                .env(SCHEDULE_VARIABLE, name)
+                .env(DUE_VARIABLE, due_ms.to_string()),
+            None => command
+                .env_remove(SCHEDULE_VARIABLE)
+                .env_remove(DUE_VARIABLE),
+        };
+        command
             .args(&self.arguments)
             .env("LAMINARMQ_QUEUE", queue)
             .env("LAMINARMQ_JOB_ID", job.id().to_string())
             .env("LAMINARMQ_JOB_DELIVERIES", job.deliveries.to_string())
             .stdin(stdin)
+            .stderr(stderr)
             .process_group(0)
             .spawn()
     }

@@ -5,9 +5,27 @@ use laminarmq_control::queues::{Job, JobId, Order, Outcome};
 use laminarmq_kafka::batch::Record;
 use tokio::sync::watch;
 
-/// How a command has ended: the outcome of its job, and the reason for a failure.
-pub(super) type Ending = (Outcome, Option<String>);
+/// How a command has ended.
+#[derive(Clone)]
+pub(super) struct Ending {
+    pub(super) outcome: Outcome,
+    /// Why it has failed.
+    pub(super) reason: Option<String>,
+    /// The end of its standard error, if it has failed.
+    pub(super) detail: Option<String>,
+}
 
+impl From<Outcome> for Ending {
+    fn from(outcome: Outcome) -> Self {
+        Self {
+            outcome,
+            reason: None,
+            detail: None,
+        }
+    }
+}
+
+/// Those of one queue.
 pub(super) struct RunningJobs {
     order: Order,
     jobs: Vec<RunningJob>,
@@ -64,7 +82,7 @@ impl RunningJobs {
                 .and_then(|ending| ending.clone());
             ended
                 .filter(|_| is_same_job)
-                .unwrap_or((Outcome::Undelivered, None))
+                .unwrap_or_else(|| Outcome::Undelivered.into())
         })
     }
 }

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use laminarmq_client::clock;
-use laminarmq_control::queues::{
-    LeasedJob, Order, Outcome, QueueAction, QueueDescription, QueueError, Received,
-};
+use laminarmq_control::queues::{LeasedJob, Order, Outcome, QueueError, Received};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::closed_pipe::is_output_closed;
 use laminarmq_text::output::{self, human};
@@ -17,10 +15,11 @@ use super::WorkArgs;
 use super::delivery::{Delivery, Tally};
 use super::outage::Outage;
 use super::program::Program;
+use super::queues::Queues;
 use super::running::RunningJobs;
 use crate::interrupt::Interrupt;
 use crate::queues::client::millis;
-use crate::queues::limits::{JOB_WAIT, RESPONSE_WAIT_MAX};
+use crate::queues::limits::JOB_WAIT;
 use crate::queues::target::Queue;
 
 /// With `--until-empty`, an idle worker counts the unfinished jobs this often.
@@ -33,10 +32,11 @@ const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 pub(super) struct Worker<'a> {
     args: &'a WorkArgs,
-    queue: Arc<Queue>,
+    queues: Arc<Queues>,
     program: Program,
     interrupt: Interrupt,
-    running: RunningJobs,
+    /// In the order of [`Queues::each`].
+    running: Vec<RunningJobs>,
     /// A task for each job that the worker holds.
     deliveries: JoinSet<Option<Outcome>>,
     /// What is left of `--max-jobs`.
@@ -47,10 +47,11 @@ pub(super) struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
+    /// `orders` has that of each queue.
     pub(super) fn new(
         args: &'a WorkArgs,
-        queue: Queue,
-        order: Order,
+        queues: Queues,
+        orders: &[Order],
         program: Program,
     ) -> Result<Self, Failure> {
         let groups = program.groups.clone();
@@ -61,10 +62,10 @@ impl<'a> Worker<'a> {
         interrupt.include_hangup()?;
         Ok(Self {
             args,
-            queue: Arc::new(queue),
+            queues: Arc::new(queues),
             program,
             interrupt,
-            running: RunningJobs::new(order),
+            running: orders.iter().copied().map(RunningJobs::new).collect(),
             deliveries: JoinSet::new(),
             jobs_left: args.max_jobs.unwrap_or(u64::MAX),
             tally: Tally::default(),
@@ -74,10 +75,10 @@ impl<'a> Worker<'a> {
 
     /// Returns when no more jobs are to be taken. Commands may still run.
     pub(super) async fn run(&mut self) -> Result<(), Failure> {
-        let queue = Arc::clone(&self.queue);
+        let queues = Arc::clone(&self.queues);
         tokio::select! {
             ended = self.take_jobs() => ended,
-            never = follow_nodes(&queue) => match never {},
+            never = follow_nodes(&queues.all) => match never {},
         }
     }
 
@@ -108,11 +109,11 @@ impl<'a> Worker<'a> {
             if let Err(error) = self.step().await {
                 let endured = outage
                     .get_or_insert_with(Outage::begin)
-                    .endure(&self.queue, error)
+                    .endure(&self.queues.all, error)
                     .await;
-                self.queue.explain(endured).await?;
+                self.queues.explain(endured).await?;
             } else if let Some(outage) = outage.take() {
-                outage.end(&self.queue);
+                outage.end(&self.queues.all);
             }
         }
         self.end.take().unwrap_or(Ok(()))
@@ -133,53 +134,59 @@ impl<'a> Worker<'a> {
             }
             return Ok(());
         }
-        let receive = QueueAction::Receive {
-            jobs_max: free.min(self.jobs_left.try_into().unwrap_or(usize::MAX)),
-            lease_ms: self.args.lease.map(millis),
-        };
+        let jobs_max = free.min(self.jobs_left.try_into().unwrap_or(usize::MAX));
         let requested_at = clock::now();
-        let Received { jobs, lease_ms } = self.queue.call(receive, RESPONSE_WAIT_MAX).await?;
-        if jobs.is_empty() {
+        let received = self.queues.receive(jobs_max, self.args.lease.map(millis));
+        let Some((index, Received { jobs, lease_ms })) = received.await? else {
             return self.idle().await;
-        }
+        };
         for leased in jobs {
-            self.start(leased, Duration::from_millis(lease_ms), requested_at);
+            self.start(index, leased, Duration::from_millis(lease_ms), requested_at);
         }
         Ok(())
     }
 
-    fn start(&mut self, leased: LeasedJob, lease: Duration, requested_at: Instant) {
+    /// `index` is that of the job's queue.
+    fn start(&mut self, index: usize, leased: LeasedJob, lease: Duration, requested_at: Instant) {
         let LeasedJob { receipt, job } = leased;
+        let queue = &self.queues.each[index];
+        let of_queue = if self.queues.are_several() {
+            format!(" of `{}`", queue.name)
+        } else {
+            String::new()
+        };
         let delivery = Delivery {
-            queue: Arc::clone(&self.queue),
-            label: format!("job {}, delivery {}", job.id(), job.deliveries),
+            queue: Arc::clone(queue),
+            label: format!("job {}{of_queue}, delivery {}", job.id(), job.deliveries),
             receipt,
             lease,
             postponement: self.args.postpone,
             requested_at,
             interrupt: self.interrupt.clone(),
         };
-        if let Some(conflict) = self.running.wait_for_conflict(&job) {
+        if let Some(conflict) = self.running[index].wait_for_conflict(&job) {
             self.deliveries.spawn(delivery.follow(conflict));
             return;
         }
         if self.takes_jobs() {
-            match self.program.start(&self.queue.name, &job) {
-                Ok(process) => {
+            match self.program.start(&queue.name, &job) {
+                Ok(command) => {
                     self.jobs_left -= 1;
                     self.deliveries
-                        .spawn(delivery.supervise(process, self.running.add(&job)));
+                        .spawn(delivery.supervise(command, self.running[index].add(&job)));
                     return;
                 }
                 Err(failure) => self.end = Some(Err(failure)),
             }
         }
         self.deliveries
-            .spawn(delivery.finish((Outcome::Undelivered, None)));
+            .spawn(delivery.finish(Outcome::Undelivered.into()));
     }
 
     async fn idle(&mut self) -> Result<(), QueueError> {
-        if self.args.until_empty && self.is_queue_empty().await? {
+        // The queues are counted one after the other, and a command may send a job to one that was counted already.
+        let may_end = !self.queues.are_several() || self.deliveries.is_empty();
+        if self.args.until_empty && may_end && self.queues.are_empty().await? {
             self.end = Some(Ok(()));
             return Ok(());
         }
@@ -188,24 +195,11 @@ impl<'a> Worker<'a> {
         } else {
             JOB_WAIT
         });
-        let poll = self
-            .queue
-            .call::<bool>(QueueAction::Wait { wait_ms }, RESPONSE_WAIT_MAX);
+        let poll = self.queues.wait(wait_ms);
         tokio::select! {
             () = self.interrupt.wait() => Ok(()),
             (woken, ()) = async { tokio::join!(poll, clock::pause(IDLE_TIME_MIN)) } => woken.map(drop),
         }
-    }
-
-    async fn is_queue_empty(&self) -> Result<bool, QueueError> {
-        let queue: QueueDescription = self
-            .queue
-            .call(QueueAction::Describe, RESPONSE_WAIT_MAX)
-            .await?;
-        let counts = queue
-            .counts
-            .ok_or_else(|| QueueError::Unavailable(queue.problems.join("; ")))?;
-        Ok(counts.unfinished() == 0)
     }
 
     fn collect_ended(&mut self) {
