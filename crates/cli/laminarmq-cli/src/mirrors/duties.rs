@@ -16,18 +16,20 @@ pub(super) enum Duty {
     Groups,
     Shares,
     GroupConfigs,
+    Schedules,
     Schemas,
     Grants,
     Promoted,
 }
 
 /// Those that copy a kind of state.
-const COPYING: [Duty; 7] = [
+const COPYING: [Duty; 8] = [
     Duty::Topics,
     Duty::Configs,
     Duty::Groups,
     Duty::Shares,
     Duty::GroupConfigs,
+    Duty::Schedules,
     Duty::Schemas,
     Duty::Grants,
 ];
@@ -40,6 +42,7 @@ impl Duty {
             Self::Groups => "the mirror of group offsets",
             Self::Shares => "the mirror of queues and share groups",
             Self::GroupConfigs => "the mirror of the settings of queues and share groups",
+            Self::Schedules => "the mirror of schedules",
             Self::Schemas => "the mirror of schemas",
             Self::Grants => "the mirror of ACLs and quotas",
             Self::Promoted => "the check of promoted topics",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Interval of the searches for new topics, partitions and leaders, and of the copies of group offsets.
 pub(super) const SCAN_INTERVAL: Duration = Duration::from_secs(2);
-/// Interval of the copies of configs, ACLs and quotas, and of the settings of schemas.
+/// Interval of the copies of configs, schedules, ACLs and quotas, and of the settings of schemas.
 pub(super) const SETTINGS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before a step is repeated, and between the checks of a wait.
@@ -39,3 +39,8 @@ pub(super) const BOOKMARK_AGE_MIN_MS: i64 = 1_000;
 pub(super) const BOOKMARK_AGE_MAX_MS: i64 = 3_600_000;
 /// Unchanged offsets are committed again after this many milliseconds, so that they do not expire.
 pub(super) const OFFSET_AGE_MAX_MS: i64 = 45_000;
+
+/// The position of a schedule is copied once it is this many milliseconds old. Until then, its job may bring it.
+pub(super) const POSITION_AGE_MS: i64 = 10_000;
+/// The time for the leaders of the source to learn that their schedules are stopped. A later job makes the promotion fail.
+pub(super) const HAND_OVER_WAIT: Duration = Duration::from_secs(1);

@@ -3,11 +3,12 @@
 //! All progress is in the target. The loops of a [`context::Mirror`] share one thread:
 //!
 //! ```text
-//! topics   creates mirrors, and follows their partitions and configs
-//! lanes    fetch from a leader of the source, wait for the schemas, and append to a leader of the target
-//! groups   commits offsets, once the lanes have copied what preceded them
-//! shares   copies the jobs of queues and share groups, under the same rule
-//! report   sends the lag and the remarks to all nodes of the target
+//! topics     creates mirrors, and follows their partitions and configs
+//! lanes      fetch from a leader of the source, wait for the schemas, and append to a leader of the target
+//! groups     commits offsets, once the lanes have copied what preceded them
+//! shares     copies the jobs of queues and share groups, under the same rule
+//! schedules  copies the schedules of queues, which the target runs after its promotion
+//! report     sends the lag and the remarks to all nodes of the target
 //! ```
 
 mod bookmark;
@@ -29,6 +30,7 @@ mod partition;
 mod promote;
 mod report;
 mod run;
+mod schedules;
 mod schemas;
 mod selection;
 mod shares;

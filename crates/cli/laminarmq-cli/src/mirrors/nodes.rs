@@ -107,11 +107,15 @@ impl Nodes {
         Ok(response)
     }
 
-    async fn call_any<T: DeserializeOwned>(&self, request: MirrorRequest) -> Result<T, Hold> {
+    /// A node that has just responded.
+    pub(super) async fn any_node(&self) -> Result<BrokerAddress, Hold> {
         // This request passes over a node that hangs.
         self.client.cluster().await?;
-        self.call(self.client.any().await?.broker(), request, &[])
-            .await
+        Ok(self.client.any().await?.broker().clone())
+    }
+
+    async fn call_any<T: DeserializeOwned>(&self, request: MirrorRequest) -> Result<T, Hold> {
+        self.call(&self.any_node().await?, request, &[]).await
     }
 
     pub(super) async fn mirrors(&self) -> Result<Vec<MirrorView>, Hold> {

@@ -15,6 +15,7 @@ use super::hold::Hold;
 use super::limits::{SCAN_INTERVAL, SETTINGS_INTERVAL};
 use super::nodes::Nodes;
 use super::promote::late_records;
+use super::schedules::{self, Pass};
 use super::{configs, groups, lanes, report, shares, topics};
 use crate::interrupt::Interrupt;
 use crate::values::quantity::parse_duration;
@@ -105,6 +106,9 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
     let group_configs = mirror.repeat(Duty::GroupConfigs, SETTINGS_INTERVAL, async || {
         shares::follow_configs(mirror).await
     });
+    let schedules = mirror.repeat(Duty::Schedules, SETTINGS_INTERVAL, async || {
+        Box::pin(schedules::follow(mirror, Pass::Ordinary)).await
+    });
     let schemas = mirror.repeat(Duty::Schemas, SETTINGS_INTERVAL, async || {
         mirror.follow_schemas().await
     });
@@ -120,6 +124,7 @@ async fn run_duties(mirror: &Mirror) -> Result<(), Failure> {
         groups,
         shares,
         group_configs,
+        schedules,
         schemas,
         grants,
         promoted

@@ -14,7 +14,7 @@ use crate::mirrors::hold::Hold;
 use crate::mirrors::nodes::{Nodes, patiently};
 use crate::mirrors::partition::{Position, Stage};
 use crate::mirrors::selection::no_mirrors;
-use crate::mirrors::{groups, schemas};
+use crate::mirrors::{groups, schedules, schemas};
 use crate::recover::{TRANSACTIONS_ADVICE, offset_gap_advice};
 
 const LOSS: &str = "the records in LAG are lost, and so is whatever else the source has received within the time in BEHIND; \
@@ -64,6 +64,7 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     if registry.is_some() {
         warnings.extend(steps::warning_of_import(&target, &views).await?);
     }
+    warnings.extend(warning_of_schedules(&target, &views).await);
     let promotion = async {
         steps::enter(&target, &views, Phase::Promoting).await?;
         for view in &views {
@@ -117,6 +118,20 @@ fn general_warnings(args: &PromoteArgs, views: &[MirrorView]) -> Vec<String> {
             .map(|remark| remark.text.clone()),
     );
     warnings
+}
+
+/// A list that cannot be read must not hold up the promotion.
+async fn warning_of_schedules(target: &Nodes, views: &[MirrorView]) -> Option<String> {
+    let queues = views.iter().filter(|view| view.is_queue);
+    let queues = BTreeSet::from_iter(queues.map(|view| view.topic.as_str()));
+    let mut starting = (schedules::list(target, |queue| queues.contains(queue)).await).ok()??;
+    starting.retain(|_, described| described.schedule.pause.is_none());
+    (!starting.is_empty()).then(|| {
+        format!(
+            "the destination starts {}; a source that returns makes the same jobs until you pause its schedules",
+            schedules::names_of(starting.keys())
+        )
+    })
 }
 
 /// A node that has restarted has no report, but the bookmarks have an earlier lag.

@@ -3,6 +3,7 @@
 mod bounds;
 mod commits;
 mod forced;
+mod hand_over;
 mod offsets;
 mod planned;
 mod source_state;
@@ -33,7 +34,8 @@ Examples:
 
 Stop the producers and consumers of the topics first, and pass the flags of `laminarmq mirror run`.
 The command copies the remaining records, jobs, schemas and offsets, so nothing is lost or repeated.
-It refuses while the source has writers, workers, members of groups, or open transactions.";
+It refuses while the source has writers, workers, members of groups, or open transactions.
+It stops the schedules of the source, which needs the right to write to their queues.";
 
 #[derive(Debug, Args)]
 pub(crate) struct PromoteArgs {

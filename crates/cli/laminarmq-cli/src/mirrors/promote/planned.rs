@@ -11,6 +11,7 @@ use laminarmq_text::output::{self, human};
 use serde_json::json;
 
 use super::commits::Commits;
+use super::hand_over::HandOver;
 use super::offsets::{commit_offsets, plan_groups, skip_deleted_jobs, stale_groups};
 use super::source_state::{SourceState, ends_of};
 use super::steps::{self, incomplete};
@@ -22,6 +23,7 @@ use crate::mirrors::limits::RETRY_PAUSE;
 use crate::mirrors::names::named;
 use crate::mirrors::nodes::patiently;
 use crate::mirrors::partition::Partition;
+use crate::mirrors::schedules::{self, Pass};
 use crate::mirrors::selection::no_mirrors;
 use crate::mirrors::topics::{self, Scan};
 use crate::mirrors::{configs, grants, lanes, report, shares};
@@ -35,7 +37,7 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         .values()
         .filter(|view| scan.is_of_source(view))
         .cloned();
-    let (earlier, mut views): (Vec<_>, Vec<_>) =
+    let (earlier, views): (Vec<_>, Vec<_>) =
         own.partition(|view| view.source.phase == Phase::Promoted);
     if earlier.is_empty() && views.is_empty() {
         return Err(no_mirrors());
@@ -62,34 +64,82 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
         )
         .hint("add --registry URL, or --no-schemas to leave the registry as it is"));
     }
-    let mut state = observe(&mirror, &views, None).await?;
-    if !views.is_empty() {
+    let mut promotion = Promotion {
+        args,
+        mirror: &mirror,
+        earlier,
+        hand_over: HandOver::read(&mirror, &views).await?,
+        has_begun: views
+            .iter()
+            .any(|view| view.source.phase == Phase::Promoting),
+    };
+    match Box::pin(promotion.run(&scan, views)).await {
+        Err(failure) if !promotion.has_begun => Err(promotion.hand_over.explain(failure)),
+        result => result,
+    }
+}
+
+struct Promotion<'a> {
+    args: &'a PromoteArgs,
+    mirror: &'a Mirror,
+    /// The topics that are promoted already.
+    earlier: Vec<MirrorView>,
+    hand_over: HandOver,
+    /// Whether a topic may have entered the phase promoting. Then the promotion cannot be abandoned.
+    has_begun: bool,
+}
+
+impl Promotion<'_> {
+    /// Nothing changes before the confirmation.
+    async fn run(&mut self, scan: &Scan<'_>, mut views: Vec<MirrorView>) -> Result<(), Failure> {
+        let mirror = self.mirror;
+        self.hand_over.check(mirror).await?;
+        let state = self.watch(&views).await?;
+        let mut warnings = Vec::new();
+        for view in &mut views {
+            let gaps = patiently(async || bounds::check(mirror, view, &state).await).await?;
+            view.report.get_or_insert_default().lag_records = Some(gaps.lag);
+            warnings.extend(gaps.warning(&view.topic));
+        }
+        warnings.extend(warnings_of_state(mirror, scan, &views, &state).await?);
+        let commits = match views[..] {
+            [] => Commits::Known(Vec::new()),
+            _ => patiently(async || Commits::read(mirror, scan, &self.earlier).await).await?,
+        };
+        warnings.extend(commits.warning());
+        warnings.extend(self.hand_over.warning());
+        let args = self.args;
+        let promotion = async {
+            // The question may have been open for long.
+            self.hand_over = HandOver::read(mirror, &views).await?;
+            let state = if self.hand_over.stop(mirror).await? {
+                self.watch(&views).await?
+            } else {
+                state
+            };
+            let state = copy_rest(mirror, &views, &state).await?;
+            self.has_begun = true;
+            promote(mirror, &views, &self.earlier, &state, &commits).await
+        };
+        confirm_and_run(args, &views, &warnings, Box::pin(promotion)).await
+    }
+
+    /// Fails unless the source is idle for the quiet time, apart from the schedules that are still to be stopped.
+    async fn watch(&self, views: &[MirrorView]) -> Result<SourceState, Failure> {
+        let mut first = observe(self.mirror, views, None).await?;
+        if views.is_empty() {
+            return Ok(first);
+        }
+        for queue in self.hand_over.busy_queues() {
+            first.expect_scheduled_jobs(queue);
+        }
         output::note(format_args!(
             "watching the source for {}",
-            exact_duration(args.quiet_time)
+            exact_duration(self.args.quiet_time)
         ));
-        clock::pause(args.quiet_time).await;
-        state = observe(&mirror, &views, Some(&state)).await?;
+        clock::pause(self.args.quiet_time).await;
+        observe(self.mirror, views, Some(&first)).await
     }
-    let mut warnings = Vec::new();
-    for view in &mut views {
-        let gaps = patiently(async || bounds::check(&mirror, view, &state).await).await?;
-        view.report.get_or_insert_default().lag_records = Some(gaps.lag);
-        warnings.extend(gaps.warning(&view.topic));
-    }
-    warnings.extend(warnings_of_state(&mirror, &scan, &views, &state).await?);
-    let commits = match views[..] {
-        [] => Commits::Known(Vec::new()),
-        _ => patiently(async || Commits::read(&mirror, &scan, &earlier).await).await?,
-    };
-    warnings.extend(commits.warning());
-    confirm_and_run(
-        args,
-        &views,
-        &warnings,
-        Box::pin(promote(&mirror, &views, &earlier, &state, &commits)),
-    )
-    .await
 }
 
 async fn warnings_of_state(
@@ -163,13 +213,12 @@ async fn observe(
     .detail("obstacles", json!(obstacles)))
 }
 
-async fn promote(
+/// Fails unless the target then has all records, and the source is still as in `state`. Returns its present state.
+async fn copy_rest(
     mirror: &Mirror,
     views: &[MirrorView],
-    earlier: &[MirrorView],
     state: &SourceState,
-    commits: &Commits,
-) -> Result<(), Failure> {
+) -> Result<SourceState, Failure> {
     let target = &mirror.target;
     catch_up(mirror, views).await?;
     let state = observe(mirror, views, Some(state)).await?;
@@ -184,12 +233,24 @@ async fn promote(
             .hint("the source has changed since an interrupted promotion; copy its new records in another way, and add --force"));
         }
     }
+    Ok(state)
+}
+
+async fn promote(
+    mirror: &Mirror,
+    views: &[MirrorView],
+    earlier: &[MirrorView],
+    state: &SourceState,
+    commits: &Commits,
+) -> Result<(), Failure> {
+    let target = &mirror.target;
     let promotion = async {
         steps::enter(target, views, Phase::Promoting).await?;
-        patiently(async || commit_offsets(mirror, &state).await).await?;
+        patiently(async || commit_offsets(mirror, state).await).await?;
         let mut known = shares::Known::default();
         check(&patiently(async || Box::pin(shares::follow(mirror, &mut known)).await).await?)?;
-        patiently(async || skip_deleted_jobs(mirror, &state).await).await?;
+        patiently(async || skip_deleted_jobs(mirror, state).await).await?;
+        check(&follow_schedules(mirror, Pass::Last).await?)?;
         commits.store(target).await?;
         steps::finish(target, views, earlier).await?;
         match &mirror.schemas {
@@ -222,6 +283,7 @@ async fn catch_up(mirror: &Mirror, views: &[MirrorView]) -> Result<(), Hold> {
         .retain(|name, _| names.contains(name));
     remarks.extend(patiently(async || configs::follow(mirror).await).await?);
     remarks.extend(patiently(async || shares::follow_configs(mirror).await).await?);
+    remarks.extend(follow_schedules(mirror, Pass::Ordinary).await?);
     remarks.extend(patiently(async || mirror.follow_schemas().await).await?);
     remarks.extend(patiently(async || mirror.follow_grants().await).await?);
     check(&remarks)?;
@@ -246,6 +308,10 @@ async fn catch_up(mirror: &Mirror, views: &[MirrorView]) -> Result<(), Hold> {
         result = waiting => result,
         () = Box::pin(lanes::run(mirror)) => unreachable!("the lanes never end"),
     }
+}
+
+async fn follow_schedules(mirror: &Mirror, pass: Pass) -> Result<Vec<Remark>, Hold> {
+    patiently(async || Box::pin(schedules::follow(mirror, pass)).await).await
 }
 
 fn check<'a>(remarks: impl IntoIterator<Item = &'a Remark>) -> Result<(), Hold> {

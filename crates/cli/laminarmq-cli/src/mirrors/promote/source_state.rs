@@ -27,6 +27,8 @@ pub(super) struct SourceState {
     pub(super) groups: BTreeMap<String, Offsets>,
     /// By share group and topic, if jobs are copied.
     work: BTreeMap<(String, String), shares::Work>,
+    /// The queues whose schedules still run.
+    scheduled: BTreeSet<String>,
     pub(super) warnings: BTreeSet<String>,
     pub(super) obstacles: BTreeSet<String>,
 }
@@ -248,12 +250,19 @@ impl SourceState {
         Ok((!offsets.start.is_empty()).then_some(Offsets::Share(offsets.start)))
     }
 
+    /// Lets a later state have more records in the partition that gets the jobs of this queue's schedules.
+    pub(super) fn expect_scheduled_jobs(&mut self, queue: &str) {
+        self.scheduled.insert(queue.to_owned());
+    }
+
     /// Adds the changes since `before` to the obstacles.
     pub(super) fn compare_with(&mut self, before: &Self) {
-        let grown = self
-            .ends
-            .iter()
-            .filter(|(topic, ends)| before.ends.get(*topic) != Some(ends));
+        let grown = self.ends.iter().filter(|(topic, ends)| {
+            // Schedules write to the first partition.
+            let compared = usize::from(before.scheduled.contains(*topic))..;
+            let earlier = before.ends.get(*topic);
+            earlier.is_none_or(|earlier| earlier.get(compared.clone()) != ends.get(compared))
+        });
         self.obstacles
             .extend(grown.map(|(topic, _)| format!("`{topic}` still gets records")));
         let moved = self

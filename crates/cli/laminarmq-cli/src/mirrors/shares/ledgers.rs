@@ -263,11 +263,13 @@ impl<'a> Reading<'a> {
             self.before.lists.insert(*index, copy);
             timetables.push((copy, *summary));
         }
-        let jobs = wanted.map(|ledger| ledger.jobs);
+        // A target that cannot store the endings finds no difference in them, so they cause no further pass.
+        let (jobs, endings) = wanted.map(|ledger| (ledger.jobs, ledger.endings)).unzip();
         self.send(&ShareChange::Ledger {
             group,
             expected,
             jobs,
+            endings: endings.unwrap_or_default(),
             timetables,
         })
         .await

@@ -39,8 +39,9 @@ It compares the offset, timestamp, key, value and headers of each committed reco
 offsets that both clusters have, and fails if one differs. BEFORE and AFTER count the offsets of the
 source outside that range: those that the destination has deleted, and those that it has not copied.
 
-Until a promotion, it also compares the offsets of groups, the jobs, ids and settings of queues, and the
-schemas. These get 15 s to follow. Pass the flags of `laminarmq mirror run` for groups and rights.";
+Until a promotion, it also compares the offsets of groups, the jobs, ids, settings and schedules of
+queues, and the schemas. These get 15 s to follow. Pass the flags of `laminarmq mirror run` for groups
+and rights.";
 
 const FETCH_BYTES: usize = 1 << 20;
 /// Retention may delete the records that are being compared.

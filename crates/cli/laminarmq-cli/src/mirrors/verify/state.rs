@@ -8,6 +8,7 @@ use laminarmq_admin::acls;
 use laminarmq_client::{CLIENT_ID, Client, ClientError, Coordinator, Missing, SHARE, clock};
 use laminarmq_control::mirrors::shares::LedgerState;
 use laminarmq_control::mirrors::{MirrorView, PartitionId, Phase};
+use laminarmq_control::queues::schedules::Schedule;
 
 use super::VerifyArgs;
 use crate::mirrors::hold::Hold;
@@ -16,7 +17,7 @@ use crate::mirrors::nodes::{Nodes, patiently};
 use crate::mirrors::schemas::Schemas;
 use crate::mirrors::selection::Selection;
 use crate::mirrors::shares::{self, Scope};
-use crate::mirrors::{configs, grants, groups, nearest};
+use crate::mirrors::{configs, grants, groups, nearest, schedules};
 use crate::topic_config::{Configs, is_of_cluster};
 
 /// Longer than the pause of any duty of a mirror.
@@ -204,6 +205,7 @@ impl Comparison<'_> {
             self.add_settings(&nodes.client, &starts, facts).await?;
             self.add_grants(&nodes.client, facts).await?;
         }
+        self.add_schedules(&mut sample).await?;
         if let Some(schemas) = &self.schemas {
             let all = schemas.versions().await?;
             for (versions, facts) in all.iter().zip(&mut sample) {
@@ -332,6 +334,24 @@ impl Comparison<'_> {
         Ok(())
     }
 
+    async fn add_schedules(&self, sample: &mut Sample) -> Result<(), Hold> {
+        if self.scope.queues.is_empty() || !schedules::are_supported(self.clusters[0]).await? {
+            return Ok(());
+        }
+        let is_mirrored = |queue: &str| self.scope.queues.contains(queue);
+        let [source, target] = self.clusters;
+        let [of_source, of_target] = sample;
+        for (key, original) in schedules::list(source, is_mirrored).await?.iter().flatten() {
+            let wanted = schedules::copy_of(&original.schedule, 0);
+            of_source.insert(format!("the schedule {key}"), summary_of_schedule(&wanted));
+        }
+        for (key, copy) in schedules::list(target, is_mirrored).await?.iter().flatten() {
+            let summary = summary_of_schedule(&copy.schedule);
+            of_target.insert(format!("the schedule {key}"), summary);
+        }
+        Ok(())
+    }
+
     async fn add_grants(&self, client: &Client, facts: &mut Facts) -> Result<(), ClientError> {
         if self.args.acls {
             let all = acls::list(client).await?.into_iter();
@@ -344,7 +364,16 @@ impl Comparison<'_> {
     }
 }
 
-/// The digest also covers which jobs are cancelled or delayed, and until when.
+/// The digest covers the times, the job, the author and the reason for a pause.
+fn summary_of_schedule(schedule: &Schedule) -> String {
+    let mut digest = DefaultHasher::new();
+    format!("{:?}", (&schedule.spec, &schedule.author, schedule.pause)).hash(&mut digest);
+    let state = schedule.pause.map_or("active", |_| "paused");
+    format!("{state} (digest {:08x})", digest.finish() >> 32)
+}
+
+/// The digest also covers which jobs are cancelled or delayed, and until when. It leaves out how finished jobs have ended, which a
+/// target of an earlier feature level has dropped.
 fn summary_of(ledger: &LedgerState) -> String {
     let mut digest = DefaultHasher::new();
     (
