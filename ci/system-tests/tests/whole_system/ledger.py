@@ -51,6 +51,10 @@ class Ledger:
         # The jobs that a worker has got, and those that it has rejected.
         self.started, self.rejected = set(), set()
         self.jobs_lock = threading.Lock()
+        # The offset of the job of each due time of the schedule.
+        self.ticks = {}
+        # The first and the last position of the schedule in each period without a disturbance, by the start of that period.
+        self.tick_periods = {}
         self.schemas = {}
         self.revoked = set()
 

@@ -82,9 +82,10 @@ def slow_clients(node, choices):
 
 @contextlib.contextmanager
 def wrong_clock(node, choices):
-    node.set_clock(choices.choice(["+2h", "-2h", "+30d"]))
-    yield
-    node.set_clock("+0")
+    with node.cluster.system.disturbing_the_schedule():
+        node.set_clock(choices.choice(["+2h", "-2h", "+30d"]))
+        yield
+        node.set_clock("+0")
 
 
 @contextlib.contextmanager

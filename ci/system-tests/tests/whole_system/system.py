@@ -7,6 +7,7 @@ import os
 import re
 import secrets
 import subprocess
+import time
 
 from brokers import ADMIN, BINARY, Node, eventually
 from faulty_s3 import error, faulty_s3
@@ -115,6 +116,8 @@ class System:
     """Each kind sets `main`, the cluster that its applications use."""
 
     main = standby = None
+    # The time is that of the end of the last disturbance, since 1970.
+    is_schedule_disturbed, schedule_disturbed_ms = False, 0
 
     def __init__(self, directory, stack):
         self.directory, self.stack = directory, stack
@@ -128,6 +131,14 @@ class System:
     @property
     def clusters(self):
         return [self.main, *([self.standby] if self.standby else [])]
+
+    @contextlib.contextmanager
+    def disturbing_the_schedule(self):
+        """Meanwhile it may be silent, and its due times are not accounted for. It must still repeat none."""
+        self.is_schedule_disturbed = True
+        yield
+        self.schedule_disturbed_ms = time.time() * 1000
+        self.is_schedule_disturbed = False
 
     def supervise(self):
         """Starts the services again that have exited."""

@@ -4,6 +4,7 @@ import json
 import shutil
 import time
 
+from whole_system import calls, ticks
 from whole_system import ledger as checks
 from whole_system.application import QUEUE
 from whole_system.expert.system import MAX_LAG, MIRRORED
@@ -50,6 +51,8 @@ def set_up(system):
     for name in TOPICS:
         create_topic(system.main, name)
     system.main.call("POST", "queues", {"name": QUEUE, "partitions": 2, "lease": 10, "id_window": 36_000, "max_deliveries": 10})
+    ticks.set_up(system.main)
+    calls.set_up(system.main)
     system.start_mirror()
 
 
@@ -191,3 +194,4 @@ class Operator:
                 node.flags += ["--cluster-id", report["cluster_id"]]
         cluster.start()
         persistently("the end of the pause", lambda: cluster.run("backup", "resume-expiry", "--yes"))
+        ticks.resume_after_restore(cluster)

@@ -7,9 +7,11 @@ import time
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from whole_system.application import QUEUE, Application, Growth, last_point
+from whole_system.calls import Calls
 from whole_system.ledger import check_delivery, require
 from whole_system.reading import name_of
 from whole_system.system import SHOP, Refused
+from whole_system.ticks import Ticks
 
 GROUP = "billing"
 JSON = {"Content-Type": "application/json"}
@@ -235,7 +237,7 @@ def create_applications(system, ledger):
         *(Writer(*shared, topic, size) for topic, size in [("events", 100), ("scratch", 100), ("archive", 20_000)]),
         Writer(*shared, "metrics", 10_000),
         StateWriter(*shared, "state", 2000),
-        *(kind(*shared) for kind in [Transactions, Group, Sender, Worker, Clicks, Schemas]),
+        *(kind(*shared) for kind in [Transactions, Group, Sender, Worker, Clicks, Schemas, Ticks, Calls]),
         Growth(*shared, "retention", offsets("metrics", "start_offset")),
         Growth(*shared, "the eviction to the tier", offsets("archive", "local_start_offset")),
         Growth(*shared, "the backup", last_point),

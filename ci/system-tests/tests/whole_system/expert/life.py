@@ -4,7 +4,7 @@ import contextlib
 import random
 import time
 
-from whole_system import mishaps
+from whole_system import mishaps, ticks
 from whole_system.application import QUEUE
 from whole_system.expert import actions
 from whole_system.expert.applications import GROUP, create_applications
@@ -47,6 +47,7 @@ class ExpertLife(Life):
     def drain(self):
         """The group and the worker must get all that was acknowledged."""
         cluster, ledger = self.system.main, self.ledger
+        ticks.check_periods(self)
         self.stop_applications(keeps=lambda application: application.name in ["Group", "Worker"])
         for name in ledger.unfinished_jobs():
             place = "{}-{}".format(*ledger.jobs[name])

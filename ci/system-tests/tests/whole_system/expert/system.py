@@ -8,6 +8,7 @@ from whole_system.system import SHOP, Cluster, System
 
 FLAGS = ["--memory", "128MiB", "--group-initial-rebalance-delay", "0s", "--backup-interval", "10s"]
 MIRRORED = ["events", "payments", "state", "archive", "clicks", "scratch", "jobs", "dlq.jobs"]
+MIRRORED += ["ticks", "dlq.ticks", "calls", "dlq.calls"]
 # In seconds.
 MAX_LAG = 30
 

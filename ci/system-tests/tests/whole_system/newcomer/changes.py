@@ -5,6 +5,7 @@ import time
 
 from brokers import BINARY, LINES, eventually
 
+from whole_system import calls, ticks
 from whole_system.application import QUEUE, Growth, last_point
 from whole_system.health import commands_of
 from whole_system.newcomer.applications import PythonProducer
@@ -27,6 +28,10 @@ def upgrade(life, _):
         follow_reminders(life)
         begin_payments(life)
     life.is_upgraded = True
+    # The previous release has neither schedules nor rates.
+    ticks.set_up(life.cluster)
+    calls.set_up(life.cluster)
+    life.start_applications([kind(life.system, life.ledger) for kind in [ticks.Ticks, calls.Calls]])
 
 
 def follow_reminders(life):
@@ -57,7 +62,7 @@ def begin_payments(life):
 
 def secure(life, _):
     cluster = life.cluster
-    with life.without_clients():
+    with life.without_clients(), life.system.disturbing_the_schedule():
         for node in cluster.nodes if len(cluster.nodes) > 1 else []:
             node.flags += persistently("a token", lambda node=node: cluster.token_flags(node))
         for node in cluster.nodes:
@@ -69,6 +74,10 @@ def secure(life, _):
         lines = cluster.kcat_file.read_text().splitlines()
         cluster.login = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
         life.run("acl", "create", "--principal", SHOP[0], "--produce", "--consume", "--topic", "*", "--group", "*")
+        if life.is_upgraded:
+            # The author of the schedule had no login. The user who resumes it takes that place.
+            ticks.change(cluster, "pause")
+            ticks.change(cluster, "resume")
 
 
 def security_file(cluster, name):

@@ -5,6 +5,7 @@ import logging
 import random
 import time
 
+from whole_system import ticks
 from whole_system.application import QUEUE
 from whole_system.ledger import Topic, check_acknowledged, check_records
 from whole_system.life import Life, main
@@ -80,6 +81,7 @@ class NewcomerLife(Life):
         while time.monotonic() < self.checks_at:
             self.watch.check()
             time.sleep(0.5)
+        ticks.check_periods(self)
         self.stop_applications(keeps=lambda application: isinstance(application, Client) and application.group)
         self.await_condition("a stored job", lambda: not ledger.unfinished_jobs())
         for _, topic, group in [reader for reader in READERS if reader[1] != QUEUE]:

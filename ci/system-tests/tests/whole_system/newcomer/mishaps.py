@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-from whole_system import mishaps
+from whole_system import mishaps, ticks
 from whole_system.application import QUEUE
 from whole_system.system import persistently
 
@@ -45,6 +45,10 @@ def deleted_topic(life, choices):
 
 
 def deleted_queue(life, _):
+    life.stop_applications(keeps=lambda application: not isinstance(application, ticks.Ticks))
+    delete_and_restore(life, "queue", ticks.QUEUE)
+    ticks.resume_after_restore(life.cluster)
+    life.start_applications([ticks.Ticks(life.system, life.ledger)])
     return deleted(life, "queue", QUEUE)
 
 
@@ -54,10 +58,14 @@ def deleted(life, noun, name):
     with life.without_clients(lambda client: client.topic == name and client.group):
         time.sleep(3)
         with life.without_clients(lambda client: client.topic == name):
-            life.run("backup", "now")
-            life.run(noun, "delete", name, "--yes")
-            life.run("topic", "restore", name)
+            delete_and_restore(life, noun, name)
     yield
+
+
+def delete_and_restore(life, noun, name):
+    life.run("backup", "now")
+    life.run(noun, "delete", name, "--yes")
+    life.run("topic", "restore", name)
 
 
 OWN = {mishap.__name__: mishap for mishap in [lost_disk, lonely_leader, deleted_topic, deleted_queue]}
