@@ -141,6 +141,15 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 
     /// The keys that only one of the maps has, in order. Chunks that both share are not visited.
     pub(crate) fn unshared_keys<'a>(&'a self, other: &'a Self) -> Vec<&'a K> {
+        self.differing_keys(other, |_, _| false)
+    }
+
+    /// As [`Self::unshared_keys`], and also those whose two values differ.
+    pub(crate) fn differing_keys<'a>(
+        &'a self,
+        other: &'a Self,
+        differ: impl Fn(&V, &V) -> bool,
+    ) -> Vec<&'a K> {
         let mut ours = self.iter();
         let mut theirs = other.iter();
         let mut keys = Vec::new();
@@ -156,9 +165,9 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
                 Ordering::Less => ours.next(),
                 Ordering::Greater => theirs.next(),
                 Ordering::Equal => {
-                    ours.next();
-                    theirs.next();
-                    None
+                    let both = ours.next().zip(theirs.next());
+                    let differing = both.filter(|((_, our), (_, their))| differ(our, their));
+                    differing.map(|(our, _)| our)
                 }
             };
             keys.extend(entry.map(|(key, _)| key));

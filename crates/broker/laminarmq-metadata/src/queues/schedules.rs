@@ -85,8 +85,7 @@ impl QueueSchedules {
 
     /// The names of the schedules that differ from those of an earlier state. It skips what both share.
     pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Arc<str>> {
-        let names = self.0.unshared_keys(&earlier.0).into_iter();
-        names.filter(move |name| self.get(name) != earlier.get(name))
+        self.0.differing_keys(&earlier.0, Arc::ne).into_iter()
     }
 }
 
@@ -372,6 +371,21 @@ mod tests {
         assert_eq!(decode_state(&encode_state(&state)).as_ref(), Ok(&state));
         state.apply(Command::DeleteTopic { topic_id: TOPIC });
         assert_eq!(state.schedules(), &Schedules::default());
+    }
+
+    #[test]
+    fn added_replaced_and_deleted_schedules_count_as_changed() {
+        let mut state = state_at(FeatureLevel::SUPPORTED);
+        for name in ["deleted", "kept", "replaced"] {
+            change(&mut state, name, None, schedule("one")).unwrap();
+        }
+        let earlier = Arc::clone(state.schedules().of(TOPIC).unwrap());
+        change(&mut state, "added", None, schedule("one")).unwrap();
+        change(&mut state, "deleted", schedule("one"), None).unwrap();
+        change(&mut state, "replaced", schedule("one"), schedule("two")).unwrap();
+        let now = state.schedules().of(TOPIC).unwrap();
+        let changed = Vec::from_iter(now.changed_since(&earlier).map(|name| &**name));
+        assert_eq!(changed, ["added", "deleted", "replaced"]);
     }
 
     #[test]
