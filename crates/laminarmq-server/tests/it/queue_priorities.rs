@@ -157,19 +157,17 @@ fn standard_error_is_printed_and_its_end_is_in_the_dead_letter() {
 }
 
 #[test]
-fn child_that_keeps_the_standard_error_delays_no_outcome_and_is_still_printed() {
+fn child_that_keeps_the_standard_error_outlives_the_worker_and_is_still_printed() {
     let shop = Shop::create("");
-    shop.fill("mails", 2);
-    let script = format!(
-        "if [ $LAMINARMQ_JOB_ID = 0-0 ]; then ({UNTIL_GO}; echo late >&2) & else touch go; fi"
-    );
+    shop.fill("mails", 1);
+    let script = format!("({UNTIL_GO}; echo late >&2) >/dev/null &");
     let (mut reader, writer) = std::io::pipe().expect("a pipe");
-    let spawned = shop.worker("mails", &script).stderr(writer).spawn();
-    let mut worker = spawned.expect("started");
-    let mut printed = [0; 5];
-    let read = reader.read_exact(&mut printed);
-    worker.kill().and_then(|()| worker.wait()).expect("ended");
-    assert_eq!((read.ok(), &printed), (Some(()), b"late\n"));
+    let status = shop.worker("mails -n 1", &script).stderr(writer).status();
+    assert!(status.expect("started").success());
+    shop.go();
+    let mut printed = String::new();
+    reader.read_to_string(&mut printed).expect("read");
+    assert!(printed.ends_with("late\n"), "{printed}");
 }
 
 #[test]

@@ -8,10 +8,6 @@ use laminarmq_control::queues::DETAIL_BYTES_MAX;
 /// Each running command needs up to three file descriptors of the worker, which usually may have 1024.
 pub(super) const CONCURRENCY_MAX: u16 = 256;
 
-/// Maximum number of pipes for the standard error: those of the running commands, and those that their children have kept. Further
-/// commands inherit the standard error, and their failures have no detail.
-pub(super) const STDERR_PIPES_MAX: usize = CONCURRENCY_MAX as usize + 128;
-
 /// For how long a request is repeated: longer than an election, or the restart of a node.
 pub(super) const RETRY_TIME: Duration = Duration::from_secs(30);
 

@@ -41,8 +41,12 @@ impl ClosedPipe {
 /// Whether the reader of stdout or stderr has closed it.
 #[must_use]
 pub fn is_output_closed() -> bool {
-    let at_once = Timespec::default();
-    wait_for_close(&io::stdout(), Some(&at_once)) || wait_for_close(&io::stderr(), Some(&at_once))
+    is_closed(&io::stdout()) || is_closed(&io::stderr())
+}
+
+/// Whether no process has the other end of a pipe any more.
+pub fn is_closed(pipe: &impl AsFd) -> bool {
+    wait_for_close(pipe, Some(&Timespec::default()))
 }
 
 /// Blocks until the other end is closed. Returns false after the timeout, or if that cannot be detected.

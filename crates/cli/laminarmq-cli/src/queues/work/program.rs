@@ -14,13 +14,14 @@ use clap::ValueEnum;
 use laminarmq_control::queues::Job;
 use laminarmq_control::queues::schedules::{check_name, origin_of};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::closed_pipe::is_output_closed;
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, WaitId, WaitIdOptions, test_kill_process_group, waitid};
 use tokio::process::{Child, Command};
 
 use super::guard::{self, Guard};
 use super::process_tree;
-use super::stderr::{Pipes, Relay};
+use super::stderr::Relay;
 use crate::queues::peek::job_json;
 
 const SCHEDULE_VARIABLE: &str = "LAMINARMQ_SCHEDULE";
@@ -37,7 +38,6 @@ pub(super) struct Program {
     name: OsString,
     arguments: Vec<OsString>,
     input: Input,
-    pipes: Pipes,
     pub(super) groups: ProcessGroups,
 }
 
@@ -74,15 +74,18 @@ impl Program {
             name: name.clone(),
             arguments: arguments.to_vec(),
             input,
-            pipes: Pipes::new(),
             groups: ProcessGroups::new()
                 .map_err(|error| cannot_start(guard::NAME.as_ref(), error))?,
         })
     }
 
     pub(super) fn start(&self, queue: &str, job: &Job) -> Result<(Process, Relay), Failure> {
-        let permit = self.pipes.reserve();
-        let stderr = (permit.as_ref()).map_or_else(Stdio::inherit, |_| Stdio::piped());
+        // The first write of a command to a closed standard error must fail.
+        let stderr = if is_output_closed() {
+            Stdio::inherit()
+        } else {
+            Stdio::piped()
+        };
         let mut child = self.spawn(queue, job, stderr).map_err(|error| {
             cannot_start(&self.name, error).hint(
                 "the job stays in the queue; check the program, and the first line of a script",
@@ -91,7 +94,7 @@ impl Program {
         let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let id = id.expect("a child has an id until it is waited for");
         self.groups.add(id);
-        let relay = Relay::new(child.stderr.take().zip(permit));
+        let relay = Relay::new(child.stderr.take());
         let process = Process {
             child,
             id,

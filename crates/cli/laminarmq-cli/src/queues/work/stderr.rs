@@ -6,45 +6,27 @@
 //! - All that a command has written is passed on before its outcome. What its children write later delays nothing.
 
 use std::io::{self, Write as _};
-use std::sync::Arc;
+use std::process::Stdio;
 
 use laminarmq_control::queues::DETAIL_BYTES_MAX;
-use laminarmq_text::output::closed_pipe::is_output_closed;
+use laminarmq_text::output::closed_pipe::is_closed;
 use rustix::io::ioctl_fionread;
 use tokio::io::AsyncReadExt as _;
-use tokio::process::ChildStderr;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::process::{ChildStderr, Command};
 use tokio::task::{JoinHandle, spawn_blocking};
-
-use crate::queues::limits::STDERR_PIPES_MAX;
 
 /// The usual capacity of a pipe. A read then ends where a write has ended, and the lines of two commands do not mix.
 const READ_BYTES: usize = 64 << 10;
 
-/// Limits the open pipes, because a child that a command leaves behind keeps its pipe.
-pub(super) struct Pipes(Arc<Semaphore>);
-
-impl Pipes {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(STDERR_PIPES_MAX)))
-    }
-
-    /// `None`: the command inherits the standard error. If that is closed, its first write then fails.
-    pub(super) fn reserve(&self) -> Option<OwnedSemaphorePermit> {
-        let permit = Arc::clone(&self.0).try_acquire_owned().ok();
-        permit.filter(|_| !is_output_closed())
-    }
-}
-
 pub(super) struct Relay {
     /// `None` after its end, or once the standard error of the worker is closed.
-    pipe: Option<(ChildStderr, OwnedSemaphorePermit)>,
+    pipe: Option<ChildStderr>,
     writing: Option<JoinHandle<io::Result<()>>>,
     tail: Tail,
 }
 
 impl Relay {
-    pub(super) fn new(pipe: Option<(ChildStderr, OwnedSemaphorePermit)>) -> Self {
+    pub(super) fn new(pipe: Option<ChildStderr>) -> Self {
         Self {
             pipe,
             writing: None,
@@ -59,23 +41,25 @@ impl Relay {
 
     /// Call it after the end of the command. Returns the end of its standard error, unless that is blank.
     pub(super) async fn finish(mut self) -> Option<String> {
-        let unread = (self.pipe.as_ref()).and_then(|(pipe, _)| ioctl_fionread(pipe).ok());
+        // Before the count, because a child may write and end in between.
+        let has_writer = self.pipe.as_ref().is_some_and(|pipe| !is_closed(pipe));
+        let unread = (self.pipe.as_ref()).and_then(|pipe| ioctl_fionread(pipe).ok());
         let mut unread = unread.unwrap_or(0);
         while unread > 0 && self.pipe.is_some() {
             unread = unread.saturating_sub(self.forward().await as u64);
         }
         self.await_write().await;
-        let detail = self.tail.text();
-        if self.pipe.is_some() {
-            tokio::spawn(async move { self.run().await });
+        if let Some(pipe) = self.pipe.filter(|_| has_writer) {
+            // The job has its outcome in any case.
+            let _ = hand_over(pipe);
         }
-        detail
+        self.tail.text()
     }
 
     /// Reads one part, and starts to write it. Returns its size, which is 0 at the end. Cancel safe.
     async fn forward(&mut self) -> usize {
         self.await_write().await;
-        let Some((pipe, _)) = &mut self.pipe else {
+        let Some(pipe) = &mut self.pipe else {
             return 0;
         };
         let mut part = Vec::with_capacity(READ_BYTES);
@@ -100,6 +84,18 @@ impl Relay {
         }
         self.writing = None;
     }
+}
+
+/// A child that a command leaves behind may outlive the worker, and would get SIGPIPE without a reader that lives as long.
+fn hand_over(pipe: ChildStderr) -> io::Result<()> {
+    let input: Stdio = pipe.try_into()?;
+    let mut reader = Command::new("cat");
+    reader.stdin(input).stdout(io::stderr());
+    reader
+        .stderr(Stdio::null())
+        .process_group(0)
+        .spawn()
+        .map(drop)
 }
 
 /// The last bytes of an output.
