@@ -3,13 +3,16 @@
 //! - Credit grows with the steady time, from zero at the start of a leadership.
 //! - A delivery is paid for after its commit, which is when its worker gets it. Until then it counts against the burst, so a slow disk
 //!   cannot release many at once.
-//! - One interval of credit beyond the burst is kept, so the time that a worker takes to ask does not lower the rate. Any period
-//!   therefore has at most its share of the rate, plus the burst.
+//! - A little credit beyond the burst is kept, at most one interval, so the time that a worker takes to ask does not lower the rate.
+//!   Any period therefore has at most its share of the rate, rounded up, plus the burst.
 
 use laminarmq_replica::LogIndex;
 use laminarmq_types::queues::rate::Pace;
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// A delivery that is later than this gives the next one no credit.
+const LATENESS_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct Pacer {
@@ -70,7 +73,7 @@ impl Pacer {
             return;
         }
         let full = pace.interval * pace.burst;
-        if now.saturating_sub(self.empty_at) > full + pace.interval {
+        if now.saturating_sub(self.empty_at) > full + pace.interval.min(LATENESS_MAX) {
             self.empty_at = now - full;
         }
         self.empty_at += pace.interval * std::mem::take(&mut self.committed);

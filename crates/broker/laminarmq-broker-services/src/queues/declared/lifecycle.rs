@@ -165,7 +165,7 @@ fn end_of_pause(node: &NodeContext, options: &QueueOptions) -> Result<Option<i64
             node.time.for_queues().wall_ms + pause_ms.cast_signed(),
         )),
         (Some(_), _) => Err(QueueError::Invalid(format!(
-            "only a pause has a duration, which is above zero and at most {} days",
+            "a pause that ends by itself lasts from 1 ms to {} days; leave out its duration for a longer one",
             Duration::from_millis(DELAY_MAX_MS).as_secs() / 86_400
         ))),
     }

@@ -78,8 +78,8 @@ struct Runner<'a> {
     image: Option<Arc<Image>>,
     agenda: Agenda,
     last_clock: Option<Clock>,
-    /// The partition may have positions of deleted schedules.
-    has_orphans: bool,
+    /// The deleted schedules whose positions the partition may have. `None`: they are not known.
+    orphans: Option<BTreeSet<Arc<str>>>,
     /// A schedule may run whose author has lost the right to write.
     has_denied: bool,
 }
@@ -93,7 +93,7 @@ impl<'a> Runner<'a> {
             image: None,
             agenda: Agenda::default(),
             last_clock: None,
-            has_orphans: true,
+            orphans: None,
             has_denied: true,
         }
     }
@@ -125,7 +125,7 @@ impl<'a> Runner<'a> {
             }
             // The next pass repeats what fails or takes too long. It must not delay a due time by much.
             let _ = timeout(CHECK_INTERVAL, self.tidy(home)).await;
-            if image.schedules().of(self.topic).is_none() && !self.has_orphans {
+            if image.schedules().of(self.topic).is_none() && !self.has_orphans() {
                 break;
             }
             tokio::select! {
@@ -172,9 +172,10 @@ impl<'a> Runner<'a> {
         for name in now.changed_since(earlier.map_or(&none, Arc::as_ref)) {
             let exists = now.get(name).is_some();
             self.agenda.set(name, exists.then_some(AT_ONCE));
-            self.has_orphans |= !exists;
-            self.has_denied = true;
             if !exists {
+                if let Some(orphans) = &mut self.orphans {
+                    orphans.insert(Arc::clone(name));
+                }
                 reports.remove(self.topic, name);
             }
         }
@@ -209,6 +210,7 @@ impl<'a> Runner<'a> {
                     self.agenda.set(&look.name, next_ms);
                 }
                 Err(problem) => {
+                    self.has_denied = true;
                     self.record_problem(&look.name, problem);
                     self.agenda.set(&look.name, Some(clock.now_ms + RECHECK_MS));
                 }
@@ -239,9 +241,13 @@ impl<'a> Runner<'a> {
         if self.has_denied {
             self.has_denied = !pause_denied(home).await;
         }
-        if self.has_orphans {
-            self.has_orphans = remove_orphans(home).await.is_none();
+        if self.has_orphans() && remove_orphans(home, self.orphans.as_ref()).await.is_some() {
+            self.orphans = Some(BTreeSet::new());
         }
+    }
+
+    fn has_orphans(&self) -> bool {
+        self.orphans.as_ref().is_none_or(|names| !names.is_empty())
     }
 }
 

@@ -5,7 +5,7 @@
 use super::{Dispatcher, Served, Step};
 use crate::queues::request::Answer;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{Fate, IdHash, Removal, RemovalCause, StoredId};
+use laminarmq_replica::queues::{Fate, Removal, RemovalCause, StoredId};
 use laminarmq_replica::{LogIndex, Offset, ProposeError, Replica, TrimTo};
 use laminarmq_types::queues::RemovedIds;
 use std::collections::BTreeSet;
@@ -100,10 +100,7 @@ impl Dispatcher {
         if !self.policy.is_queue() {
             return Ok(0);
         }
-        let names_job = |id: &IdHash| {
-            (replica.job_ids().find(*id, i64::MIN)).is_some_and(|stored| stored.offset == job)
-        };
-        let only = self.last_found_id.filter(names_job);
+        let only = self.found_id_of(job, replica);
         let removal = removal(RemovalCause::Cancelled, ids);
         replica.propose_removal(removal, self.id_horizon_ms(), only, |stored| {
             let may_be_freed = ids == RemovedIds::Free && stored.removal.is_some();

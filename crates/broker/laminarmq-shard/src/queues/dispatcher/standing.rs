@@ -3,7 +3,7 @@
 use super::Dispatcher;
 use crate::queues::request::Standing;
 use laminarmq::LogEnv;
-use laminarmq_replica::queues::{KeyHash, Stage};
+use laminarmq_replica::queues::{Fate, IdHash, KeyHash, Stage};
 use laminarmq_replica::{Offset, Replica};
 use laminarmq_types::queues::{JobState, Run};
 
@@ -17,7 +17,7 @@ impl Dispatcher {
     ) -> Standing {
         let offset = job.offsets.start;
         match job.state {
-            JobState::Finished => Standing::Finished(self.endings.all().fate_of(offset)),
+            JobState::Finished => Standing::Finished(self.fate_of(offset, replica)),
             JobState::Failed => Standing::Failed,
             JobState::Held => match self.job(offset).stage {
                 Stage::Held(_, deadline, _) => Standing::Held {
@@ -34,6 +34,23 @@ impl Dispatcher {
                 ahead: self.jobs_ahead_of(offset),
             },
         }
+    }
+
+    /// A deleted offset may have had no job, for example in an aborted transaction. Only an id then proves that it had one.
+    fn fate_of<E: LogEnv>(&self, offset: Offset, replica: &Replica<E>) -> Option<Fate> {
+        let is_job = offset >= self.log_start || self.found_id_of(offset, replica).is_some();
+        let fate = self.endings.all().fate_of(offset);
+        fate.filter(|fate| is_job || *fate != Fate::Accepted)
+    }
+
+    /// The id of a job, if the last request for an id has found that job.
+    pub(super) fn found_id_of<E: LogEnv>(
+        &self,
+        job: Offset,
+        replica: &Replica<E>,
+    ) -> Option<IdHash> {
+        let offset_of = |id| Some(replica.job_ids().find(id, i64::MIN)?.offset);
+        self.last_found_id.filter(|id| offset_of(*id) == Some(job))
     }
 
     /// An estimate, in which each unread offset counts as a ready job.

@@ -47,6 +47,14 @@ fn late_worker_does_not_lower_the_rate_and_a_retry_counts() {
 }
 
 #[test]
+fn job_after_an_idle_time_is_followed_by_a_whole_interval() {
+    let mut queue = paced(1);
+    queue.policy.pace.as_mut().unwrap().interval = Duration::from_mins(1);
+    let counts = [0, 119_000, 1000, 59_000].map(|ms| queue.count_after(ms));
+    assert_eq!(counts, [0, 1, 0, 1]);
+}
+
+#[test]
 fn pause_ends_by_itself_and_is_no_lack_of_workers() {
     let policy = Policy {
         paused_until_ms: 30_000,

@@ -97,7 +97,7 @@ impl Schedule {
         let job_ms = runs.then_some(times.last_ms);
         position.done_ms = times.last_ms;
         position.skipped = (position.skipped).saturating_add(times.count - u64::from(runs));
-        position.early = early_times(position.early, job_ms, clock);
+        position.early = early_times(&position, job_ms, clock);
         Some(Step { position, job_ms })
     }
 }
@@ -124,15 +124,28 @@ fn is_in_future(position: &SchedulePosition, clock: Clock) -> bool {
 
 /// Drops the early times that have certainly passed, and adds that of a job whose time may not have come.
 fn early_times(
-    before: Option<EarlyTimes>,
+    position: &SchedulePosition,
     job_ms: Option<i64>,
     clock: Clock,
 ) -> Option<EarlyTimes> {
-    let kept = before.filter(|early| early.last_ms > clock.earliest_ms);
+    // A position that has not reached them still has to pass over them.
+    let passed_ms = clock.earliest_ms.min(position.done_ms);
+    let kept = (position.early).filter(|early| early.last_ms > passed_ms);
     let certain_ms = clock.earliest_ms.saturating_add(CLOCK_TOLERANCE_MS);
     let Some(job_ms) = job_ms.filter(|job_ms| *job_ms > certain_ms) else {
         return kept;
     };
+    // The last jobs may be early within the tolerance, and a return from the new one must not repeat them.
+    let tolerated = position.last_job.map(|job| EarlyTimes {
+        first_ms: clock.earliest_ms,
+        last_ms: job.due_ms,
+    });
+    let kept =
+        kept.or(tolerated.filter(|early| (early.first_ms..=certain_ms).contains(&early.last_ms)));
+    // One range for both would silence the schedule for a day, although no time between them has a job.
+    if kept.is_some_and(|early| job_ms.saturating_sub(early.last_ms) > SILENCE_MAX_MS) {
+        return kept;
+    }
     Some(EarlyTimes {
         first_ms: kept.map_or(job_ms, |early| early.first_ms.min(job_ms)),
         last_ms: kept.map_or(job_ms, |early| early.last_ms.max(job_ms)),
@@ -142,9 +155,9 @@ fn early_times(
 /// Returns from a position that a clock has set which was ahead.
 fn rewind(mut position: SchedulePosition, now_ms: i64) -> Step {
     let end_ms = now_ms.saturating_add(SILENCE_MAX_MS);
-    // A clock that was wrong from its start has marked no job as early, so any time up to the last job may have had one.
+    // A clock that was wrong from its start has marked no job as early, so any time of the schedule up to its last job has had its turn.
     let unmarked = position.last_job.map(|job| EarlyTimes {
-        first_ms: now_ms,
+        first_ms: position.since_ms.max(now_ms),
         last_ms: job.due_ms,
     });
     let early = (position.early).or(unmarked.filter(|early| early.last_ms <= end_ms));

@@ -202,3 +202,14 @@ fn a_schedule_that_was_set_by_a_clock_that_was_ahead_runs_after_its_correction()
     runner.at(HOUR);
     assert_eq!(runner.jobs, [HOUR]);
 }
+
+#[test]
+fn only_the_times_that_a_clock_has_reached_are_passed_over_if_it_was_wrong_from_its_start() {
+    let mut runner = Runner::new(every(HOUR));
+    runner.schedule.since_ms = START + 3 * HOUR - 1;
+    runner.at(3 * HOUR);
+    for hour in 0..=4 {
+        runner.at(hour * HOUR + 1);
+    }
+    assert_eq!(runner.jobs, [3 * HOUR, HOUR, 2 * HOUR, 4 * HOUR]);
+}
