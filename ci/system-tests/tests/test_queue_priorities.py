@@ -144,5 +144,5 @@ def test_jobs_without_keys_go_to_the_partitions_in_turn(node):
     assert sorted(own for own, _ in alternating) == [[0], [1], [2], [3]]
     assert len(set(partitions(queue, 4, key="one"))) == 1
     first, repeated = (partitions(other, 4, producer="shop", sequence=1) for _ in range(2))
-    assert first == repeated and sorted(first) == [0, 1, 2, 3]
+    assert first == repeated and len(set(first)) == 1
     other.reaches(ready=8)

@@ -79,6 +79,7 @@ impl Serving {
         );
         groups::write(groups, out);
         mirrors::metrics::write(&self.context, out);
+        queues::schedules::monitoring::write_metrics(&self.context, out);
         queues::metrics::write(
             &self.context.queues.reports.latest(),
             self.context.env.now_ms(),

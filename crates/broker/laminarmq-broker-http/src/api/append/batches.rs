@@ -10,7 +10,6 @@ use laminarmq_kafka::partitioner::Partitioner;
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::TimestampType;
 use laminarmq_query::is_in_seconds;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::partitioning::partitioner_in;
 use siphasher::sip::SipHasher24;
 use std::collections::BTreeMap;
@@ -104,15 +103,13 @@ impl<'a> Batches<'a> {
     }
 
     /// Spreads the records without a key over the partitions, each of which has only its part of a queue's limit on held jobs.
+    /// A repeatable request keeps its one partition, because a node of any version must derive the same batches from it.
     pub(super) fn spread(&mut self, call: &Call) {
         let all = 0..self.topic.topic.partitions.len();
         if self.sequence.is_none() {
             self.rotation = all
                 .filter(|index| has_leader(call, self.topic, *index))
                 .collect();
-        } else if call.node().image().level().has(Feature::QueuePacing) {
-            // A repetition must have the same batches, so no node may be left that does not spread them.
-            self.rotation = all.collect();
         }
     }
 
