@@ -24,7 +24,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The prices in `docs/reference/limits.md`.
 const ENTRY_BYTES: usize = 512;
-const OUTCOME_BYTES: usize = 80;
+const OUTCOME_BYTES: usize = 96;
 const TEXT_COPIES: usize = 6;
 
 /// For a connection, and for what the node does in the background.
