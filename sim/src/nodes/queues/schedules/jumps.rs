@@ -10,6 +10,7 @@ const YEAR_MS: i64 = 365 * DAY_MS;
 const HOUR_MS: i64 = DAY_MS / 24;
 
 /// The errors that the clocks of one run can have. Their number is no multiple of 2 or 3, which select other properties of a seed.
+/// An error of less than a minute is never noticed, so it is not mixed with larger ones.
 const ERRORS_MS: [&[i64]; 11] = [
     &[],
     &[],
@@ -20,8 +21,8 @@ const ERRORS_MS: [&[i64]; 11] = [
     &[70_000],
     &[-HOUR_MS],
     &[-30 * DAY_MS, YEAR_MS],
-    &[5_000, YEAR_MS],
-    &[-HOUR_MS, 5_000, 70_000, YEAR_MS],
+    &[70_000, YEAR_MS],
+    &[-HOUR_MS, 70_000, YEAR_MS],
 ];
 
 pub(super) struct Jumps {
@@ -34,8 +35,8 @@ impl Jumps {
     pub(super) fn of_seed(seed: u64) -> Self {
         let row = usize::try_from(seed % ERRORS_MS.len() as u64).expect("an index");
         let errors_ms = ERRORS_MS[row];
-        // A position knows only its last job. So a jump that nobody notices hides the jobs that a smaller one has made early.
-        let is_mixed = errors_ms.contains(&5_000) && errors_ms.contains(&YEAR_MS);
+        // A position forgets the early jobs of a small error that nobody has noticed, once a large one follows.
+        let is_mixed = errors_ms.contains(&70_000) && errors_ms.contains(&YEAR_MS);
         Self {
             errors_ms,
             are_unnoticed: seed.is_multiple_of(3) && !is_mixed,

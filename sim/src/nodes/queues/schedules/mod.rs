@@ -24,7 +24,7 @@ use super::QueueEvent;
 use super::host::{Caller, Sender, Target};
 use super::records::{content_of, decode, header, true_wall_ms};
 use crate::checkers::Broken;
-use crate::nodes::world::{Event, START_MS, World};
+use crate::nodes::world::{DAY_MS, Event, START_MS, World};
 use crate::random::Random;
 
 /// The queue that gets the jobs of all schedules.
@@ -35,6 +35,9 @@ const SHARE: usize = 0;
 /// As the documentation has them.
 const NAME_HEADER: &str = "laminarmq-schedule";
 const TIME_HEADER: &str = "laminarmq-schedule-due";
+
+/// The schedules begin with an outage of two hours. So a clock that is an hour behind is not before their start.
+const SINCE_MS: i64 = START_MS - DAY_MS / 12;
 
 const KINDS: [(&str, Missed, Overlap); 4] = [
     ("once-allow", Missed::Once, Overlap::Allow),
@@ -93,12 +96,12 @@ impl Checked {
         };
         Self {
             calendar: Calendar::new(&spec.timing).expect("a valid interval"),
-            checker: Checker::new(START_MS, interval_ms.cast_signed()),
+            checker: Checker::new(SINCE_MS, interval_ms.cast_signed()),
             schedule: Schedule {
                 spec,
                 author: None,
                 pause: None,
-                since_ms: START_MS,
+                since_ms: SINCE_MS,
             },
         }
     }
