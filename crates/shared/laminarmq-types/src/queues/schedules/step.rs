@@ -2,7 +2,7 @@
 //!
 //! - Each due time up to the position has given one job, or is counted as skipped.
 //! - A position returns only if every clock says that it is in the future. The times for which a wrong clock has already made jobs
-//!   are then passed over, as far as they are within a day.
+//!   are then passed over, as far as they are within a day. Two errors that overlap can repeat a job (ADR 0055).
 
 use super::{Calendar, Missed, Overlap, Schedule};
 use laminarmq_replica::queues::{EarlyTimes, SchedulePosition};
@@ -135,13 +135,6 @@ fn early_times(
     let Some(job_ms) = job_ms.filter(|job_ms| *job_ms > certain_ms) else {
         return kept;
     };
-    // The last jobs may be early within the tolerance, and a return from the new one must not repeat them.
-    let tolerated = position.last_job.map(|job| EarlyTimes {
-        first_ms: clock.earliest_ms,
-        last_ms: job.due_ms,
-    });
-    let kept =
-        kept.or(tolerated.filter(|early| (early.first_ms..=certain_ms).contains(&early.last_ms)));
     // One range for both would silence the schedule for a day, although no time between them has a job.
     if kept.is_some_and(|early| job_ms.saturating_sub(early.last_ms) > SILENCE_MAX_MS) {
         return kept;

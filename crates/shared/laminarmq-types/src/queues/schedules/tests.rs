@@ -213,3 +213,24 @@ fn only_the_times_that_a_clock_has_reached_are_passed_over_if_it_was_wrong_from_
     }
     assert_eq!(runner.jobs, [3 * HOUR, HOUR, 2 * HOUR, 4 * HOUR]);
 }
+
+#[test]
+fn an_outage_that_ends_after_an_early_job_does_not_repeat_it() {
+    let mut runner = Runner::new(every(60 * SECOND));
+    runner.between(0, 600 * SECOND, 600 * SECOND);
+    runner.at(10 * SECOND);
+    runner.at(630 * SECOND);
+    assert_eq!(runner.jobs, [600 * SECOND, 540 * SECOND]);
+}
+
+#[test]
+fn a_near_and_a_far_jump_do_not_silence_the_times_between_them() {
+    let year = 365 * 86_400 * SECOND;
+    let mut runner = Runner::new(every(60 * SECOND));
+    runner.between(0, 600 * SECOND, 600 * SECOND);
+    runner.at(10 * SECOND);
+    runner.between(10 * SECOND, year, year);
+    runner.at(20 * SECOND);
+    runner.at(700 * SECOND);
+    assert_eq!(runner.jobs, [600 * SECOND, year, 660 * SECOND]);
+}
