@@ -189,14 +189,15 @@ mod tests {
 
     #[test]
     fn every_command_that_takes_flags_shows_examples() {
+        fn has_examples(command: &clap::Command) -> bool {
+            if command.has_subcommands() {
+                return command.get_subcommands().all(has_examples);
+            }
+            command.get_after_help().is_some()
+        }
         for command in Cli::command().get_subcommands() {
             let name = command.get_name();
-            let examples = |command: &clap::Command| command.get_after_help().is_some();
-            let all = if command.has_subcommands() {
-                command.get_subcommands().all(examples)
-            } else {
-                examples(command) || name == "version"
-            };
+            let all = has_examples(command) || name == "version";
             assert!(all, "`{name}` has a command without examples");
         }
     }
