@@ -59,7 +59,7 @@ class Ticks(Application):
     def note_position(self):
         """A period ends with this application, and with each disturbance."""
         schedule = self.cluster.call("GET", PATH)
-        self.last_failure = schedule["pause"] or schedule["problem"] or self.last_failure
+        self.last_failure = f"no job for a recent time has arrived from {schedule}"
         if self.system.is_schedule_disturbed or not schedule["last_run"]:
             return
         began_ms = max(self.started_ms, self.system.schedule_disturbed_ms + SETTLING_MS)
