@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{
-    Claim, IDS_MAX, IdHash, IdList, JobIds, Move, Positions, SchedulePosition, ScheduledJob,
-    StoredId,
+    Claim, EarlyTimes, IDS_MAX, IdHash, IdList, JobIds, Move, Positions, SchedulePosition,
+    ScheduledJob, StoredId,
 };
 use crate::Offset;
 
@@ -22,8 +22,42 @@ pub struct ArrivedIds {
     now_ms: i64,
     /// Ascending by offset, and at most [`IDS_MAX`].
     ids: Vec<(Offset, IdHash)>,
-    /// The jobs of schedules, ascending by offset. The due times of each schedule ascend too.
-    scheduled: Vec<(IdHash, ScheduledJob)>,
+    /// The jobs of schedules, ascending by offset.
+    scheduled: Vec<(IdHash, ScheduledJob, Reach)>,
+}
+
+/// The due times of the jobs of one schedule in a step, up to one of them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Reach {
+    done_ms: i64,
+    early: Option<EarlyTimes>,
+}
+
+impl Reach {
+    /// A clock of the source that is ahead must not move the position, which would silence the schedule after a promotion.
+    /// A position that is more than a day ahead returns without that.
+    fn with(mut self, due_ms: i64, now_ms: i64) -> Self {
+        let ahead_ms = due_ms.saturating_sub(now_ms);
+        if (EarlyTimes::TOLERANCE_MS..=EarlyTimes::SILENCE_MAX_MS).contains(&ahead_ms) {
+            self.early = Some(EarlyTimes::with(self.early, due_ms));
+        } else {
+            self.done_ms = self.done_ms.max(due_ms);
+        }
+        self
+    }
+
+    fn added_to(self, position: SchedulePosition) -> SchedulePosition {
+        let done_ms = position.done_ms.max(self.done_ms);
+        let kept = position.early.filter(|early| early.last_ms > done_ms);
+        let joined = |new: EarlyTimes| {
+            EarlyTimes::with(Some(EarlyTimes::with(kept, new.first_ms)), new.last_ms)
+        };
+        SchedulePosition {
+            done_ms,
+            early: self.early.map(joined).or(kept),
+            ..position
+        }
+    }
 }
 
 impl ArrivedIds {
@@ -41,36 +75,35 @@ impl ArrivedIds {
 
     /// Adds the jobs of schedules, in the order of their offsets. One that has returned from the dead letters is left out.
     #[must_use]
-    pub fn with_scheduled(self, mut scheduled: Vec<(IdHash, ScheduledJob)>) -> Self {
-        let mut latest = BTreeMap::new();
-        scheduled.retain(|(key, job)| {
-            let latest_ms = latest.entry(*key).or_insert(i64::MIN);
-            let is_later = job.due_ms > *latest_ms;
-            *latest_ms = job.due_ms.max(*latest_ms);
-            is_later
+    pub fn with_scheduled(self, jobs: Vec<(IdHash, ScheduledJob)>) -> Self {
+        let mut reaches = BTreeMap::<IdHash, Reach>::new();
+        let further = jobs.into_iter().filter_map(|(key, job)| {
+            let reach = reaches.entry(key).or_default();
+            let before = std::mem::replace(reach, reach.with(job.due_ms, self.now_ms));
+            (*reach != before).then_some((key, job, *reach))
         });
+        let scheduled = further.collect();
         Self { scheduled, ..self }
     }
 
     /// The moves for the batch with these offsets. `positions` are those before the step.
     fn moves(&self, batch: &Range<Offset>, positions: &Positions) -> Vec<Move> {
-        let first = (self.scheduled).partition_point(|(_, job)| job.offset < batch.start);
+        let first = (self.scheduled).partition_point(|(_, job, _)| job.offset < batch.start);
         let jobs = self.scheduled[first..].iter();
-        let last_jobs = jobs.take_while(|(_, job)| job.offset < batch.end).copied();
-        let moves = BTreeMap::from_iter(last_jobs)
-            .into_iter()
-            .filter_map(|(key, job)| {
-                let present = positions.get(&key).copied().unwrap_or_default();
-                let moved = SchedulePosition {
-                    done_ms: job.due_ms,
-                    last_job: Some(ScheduledJob {
-                        offset: Offset(job.offset.get() - batch.start.get()),
-                        ..job
-                    }),
-                    ..present
-                };
-                (job.due_ms > present.done_ms).then_some((key, Some(moved)))
-            });
+        let jobs = jobs.take_while(|(_, job, _)| job.offset < batch.end);
+        let last_jobs = BTreeMap::from_iter(jobs.map(|&(key, job, reach)| (key, (job, reach))));
+        let moves = last_jobs.into_iter().filter_map(|(key, (job, reach))| {
+            let present = positions.get(&key).copied().unwrap_or_default();
+            let reached = reach.added_to(present);
+            let moved = SchedulePosition {
+                last_job: Some(ScheduledJob {
+                    offset: Offset(job.offset.get() - batch.start.get()),
+                    ..job
+                }),
+                ..reached
+            };
+            (reached != present).then_some((key, Some(moved)))
+        });
         moves.collect()
     }
 
@@ -144,5 +177,27 @@ impl JobIds {
             horizon_ms,
             added: wanted,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jobs_of_a_clock_that_is_ahead_are_early_and_do_not_move_the_position() {
+        const HOUR: i64 = 3_600_000;
+        let key = IdHash(Default::default());
+        let due_times = [HOUR, 3 * HOUR, 3 * HOUR + 1000, HOUR + 2000];
+        let jobs = (0..).zip(due_times).map(|(offset, due_ms)| {
+            let offset = Offset(offset);
+            (key, ScheduledJob { offset, due_ms })
+        });
+        let arrived = ArrivedIds::new(HOUR + 2000, Vec::new()).with_scheduled(jobs.collect());
+        let moves = arrived.moves(&(Offset(3)..Offset(4)), &Positions::new());
+        let position = moves[0].1.unwrap();
+        let early = position.early.map(|early| (early.first_ms, early.last_ms));
+        assert_eq!(position.done_ms, HOUR + 2000);
+        assert_eq!(early, Some((3 * HOUR, 3 * HOUR + 1000)));
     }
 }

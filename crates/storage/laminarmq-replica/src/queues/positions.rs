@@ -50,6 +50,22 @@ pub struct EarlyTimes {
     pub last_ms: i64,
 }
 
+impl EarlyTimes {
+    /// Clocks that differ by less than this number of milliseconds agree.
+    pub const TOLERANCE_MS: i64 = 60_000;
+    /// The jobs of a clock that was ahead silence a schedule for at most this number of milliseconds.
+    pub const SILENCE_MAX_MS: i64 = 86_400_000;
+
+    /// The shortest range that has this time, and the times of `range`.
+    #[must_use]
+    pub fn with(range: Option<Self>, time_ms: i64) -> Self {
+        Self {
+            first_ms: range.map_or(time_ms, |early| early.first_ms.min(time_ms)),
+            last_ms: range.map_or(time_ms, |early| early.last_ms.max(time_ms)),
+        }
+    }
+}
+
 /// A new position. In a claim, the offset of its last job counts from the start of the batch.
 pub type Move = (IdHash, Option<SchedulePosition>);
 

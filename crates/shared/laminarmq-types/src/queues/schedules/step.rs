@@ -7,10 +7,6 @@
 use super::{Calendar, Missed, Overlap, Schedule};
 use laminarmq_replica::queues::{EarlyTimes, SchedulePosition};
 
-/// Clocks that differ by less than this number of milliseconds agree.
-const CLOCK_TOLERANCE_MS: i64 = 60_000;
-/// The jobs of a clock that was ahead silence a schedule for at most this number of milliseconds.
-const SILENCE_MAX_MS: i64 = 86_400_000;
 /// A time is missed once a tenth of the interval to the next one has passed, within these bounds in milliseconds. So a change of
 /// leader misses no nightly job.
 const LATENESS_MS: (i64, i64) = (1000, 60_000);
@@ -119,7 +115,7 @@ fn is_missed(due_ms: i64, next_ms: Option<i64>, now_ms: i64) -> bool {
 
 fn is_in_future(position: &SchedulePosition, clock: Clock) -> bool {
     let latest_ms = clock.latest_ms.max(clock.now_ms);
-    position.done_ms > latest_ms.saturating_add(CLOCK_TOLERANCE_MS)
+    position.done_ms > latest_ms.saturating_add(EarlyTimes::TOLERANCE_MS)
 }
 
 /// Drops the early times that have certainly passed, and adds that of a job whose time may not have come.
@@ -131,23 +127,20 @@ fn early_times(
     // A position that has not reached them still has to pass over them.
     let passed_ms = clock.earliest_ms.min(position.done_ms);
     let kept = (position.early).filter(|early| early.last_ms > passed_ms);
-    let certain_ms = clock.earliest_ms.saturating_add(CLOCK_TOLERANCE_MS);
+    let certain_ms = clock.earliest_ms.saturating_add(EarlyTimes::TOLERANCE_MS);
     let Some(job_ms) = job_ms.filter(|job_ms| *job_ms > certain_ms) else {
         return kept;
     };
     // One range for both would silence the schedule for a day, although no time between them has a job.
-    if kept.is_some_and(|early| job_ms.saturating_sub(early.last_ms) > SILENCE_MAX_MS) {
+    if kept.is_some_and(|early| job_ms.saturating_sub(early.last_ms) > EarlyTimes::SILENCE_MAX_MS) {
         return kept;
     }
-    Some(EarlyTimes {
-        first_ms: kept.map_or(job_ms, |early| early.first_ms.min(job_ms)),
-        last_ms: kept.map_or(job_ms, |early| early.last_ms.max(job_ms)),
-    })
+    Some(EarlyTimes::with(kept, job_ms))
 }
 
 /// Returns from a position that a clock has set which was ahead.
 fn rewind(mut position: SchedulePosition, now_ms: i64) -> Step {
-    let end_ms = now_ms.saturating_add(SILENCE_MAX_MS);
+    let end_ms = now_ms.saturating_add(EarlyTimes::SILENCE_MAX_MS);
     // A clock that was wrong from its start has marked no job as early, so any time of the schedule up to its last job has had its turn.
     let unmarked = position.last_job.map(|job| EarlyTimes {
         first_ms: position.since_ms.max(now_ms),
