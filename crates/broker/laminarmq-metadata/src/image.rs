@@ -6,6 +6,7 @@
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{SecurityState, TopicPartition};
 use crate::access::AclIndex;
+use crate::queues::rules::configs_missing_at;
 use crate::queues::schedules::Schedules;
 use crate::topics::{
     DeadLetterRoute, Described, DynamicConfigs, Resource, ShareConfigs, ShareSettings,
@@ -146,11 +147,10 @@ impl Image {
     /// Returns all configs of a topic with their values and sources.
     pub fn describe_configs(&self, image: &TopicImage, defaults: TopicDefaults) -> Vec<Described> {
         let TopicImage { topic, settings } = image;
-        settings.describe(
-            &topic.settings,
-            defaults,
-            &self.dynamic.for_topic(&topic.name),
-        )
+        let dynamic = self.dynamic.for_topic(&topic.name);
+        let mut described = settings.describe(&topic.settings, defaults, &dynamic);
+        described.retain(|config| !configs_missing_at(self.level()).contains(&config.name));
+        described
     }
 
     /// Returns all configs of a group with the values in effect and their sources.

@@ -10,6 +10,14 @@ use laminarmq_types::queues::Order;
 use laminarmq_types::queues::dead_letter::TOPIC_PREFIX;
 use std::collections::BTreeMap;
 
+/// The configs that a cluster at this level neither stores nor describes, because tools set what is described.
+pub(crate) fn configs_missing_at(level: FeatureLevel) -> &'static [&'static str] {
+    if level.has(Feature::QueuePacing) {
+        return &[];
+    }
+    &[QUEUE_RATE, QUEUE_BURST, QUEUE_PAUSED_UNTIL]
+}
+
 impl TopicSettings {
     /// Sets the defaults that are different in a declared queue, for a topic that stores `pairs`.
     pub(crate) fn add_queue_defaults(&mut self, pairs: &BTreeMap<String, String>) {
@@ -58,10 +66,8 @@ impl TopicSettings {
         partitions: usize,
         level: FeatureLevel,
     ) -> Result<(), SettingError> {
-        let mut names = [QUEUE_RATE, QUEUE_BURST, QUEUE_PAUSED_UNTIL].into_iter();
-        if let Some(name) = names.find(|name| pairs.contains_key(*name))
-            && !level.has(Feature::QueuePacing)
-        {
+        let mut missing = configs_missing_at(level).iter();
+        if let Some(name) = missing.find(|name| pairs.contains_key(**name)) {
             return Err(SettingError::NotFinalized(name));
         }
         if self.queue.rate.is_limit() && partitions > 1 {

@@ -103,7 +103,7 @@ impl Schedules {
         self.by_topic.iter()
     }
 
-    /// Checks that so many more schedules fit, whose jobs have so many more bytes.
+    /// Checks that this number of further schedules fits, with this number of further bytes of jobs.
     pub fn check_room(&self, count: usize, job_bytes: usize) -> Result<(), ScheduleRejection> {
         let fits =
             self.count + count <= SCHEDULES_MAX && self.job_bytes + job_bytes <= ALL_JOBS_BYTES_MAX;
