@@ -60,6 +60,8 @@ class Node:
         self.directory, self.flags, self.holders = directory, list(flags), [reserved_port() for _ in range(3)]
         self.kafka, self.http, self.peer = (f"127.0.0.1:{it.getsockname()[1]}" for it in self.holders)
         self.url, self.login, self.process = f"http://{self.http}", None, None
+        # The certificate of the cluster's own authority, if the node has TLS from it.
+        self.ca = None
         directory.mkdir(parents=True)
 
     def start(self, *flags):
@@ -96,7 +98,10 @@ class Node:
         login = self.login if login is ... else login
         if isinstance(login, ssl.SSLContext):
             return http.client.HTTPSConnection(self.http, timeout=60, context=login), {}
-        connection = http.client.HTTPConnection(self.http, timeout=60)
+        if self.ca:
+            connection = http.client.HTTPSConnection(self.http, timeout=60, context=ssl.create_default_context(cafile=self.ca))
+        else:
+            connection = http.client.HTTPConnection(self.http, timeout=60)
         if isinstance(login, str):
             return connection, {"Authorization": f"Bearer {login}"}
         return connection, {"Authorization": "Basic " + base64.b64encode(":".join(login).encode()).decode()} if login else {}
@@ -204,10 +209,13 @@ def supervised(*nodes):
 
 
 @contextlib.contextmanager
-def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None, disks=(), is_awaited=True):
+def cluster(
+    directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None, disks=(), is_awaited=True, tls=False
+):
     """Yields ready nodes. Unless `is_awaited` is false, the cluster is healthy too.
 
-    `logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user.
+    `logins` are with passwords, and `tls` adds the cluster's own certificates to them. If the flags ask for certificates
+    instead, `certificate` is that of a super user.
     `disks` has the options of `small_disk`, or None, for each of the first nodes. Its directory is then such a file system.
     `prepare` gets the nodes before they start.
     """
@@ -223,7 +231,10 @@ def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificat
         for number, node in enumerate(nodes, 1):
             node.login = ADMIN if logins else certificate
             if logins:
-                node.flags += ["--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
+                node.flags += ["--security", "sasl_ssl" if tls else "sasl_plaintext"]
+                node.flags += ["--admin-password-file", directory / "password"]
+            if tls:
+                node.url, node.ca = f"https://{node.http}", node.directory / "data/security/ca.pem"
             if size > 1:
                 node.flags += ["--cluster", members, "--node-id", str(number)]
             if size > 1 and node.login:
