@@ -231,7 +231,7 @@ def cluster(
         for number, node in enumerate(nodes, 1):
             node.login = ADMIN if logins else certificate
             if logins:
-                node.flags += ["--security", "sasl_ssl" if tls else "sasl_plaintext"]
+                node.flags += ["--secure"] if tls else ["--security", "sasl_plaintext"]
                 node.flags += ["--admin-password-file", directory / "password"]
             if tls:
                 node.url, node.ca = f"https://{node.http}", node.directory / "data/security/ca.pem"
