@@ -1,6 +1,14 @@
+import os
+import sys
+
 import pytest
-from brokers import cluster
+from brokers import ROOT, cluster
 from tiered_topics import tiered_node
+
+# The tests, and the processes that they start, import the packages for workers from the source.
+WORKERS = str(ROOT / "workers/python")
+sys.path.insert(0, WORKERS)
+os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [WORKERS, os.environ.get("PYTHONPATH")]))
 
 # A new group would otherwise wait for further members.
 SHARED_FLAGS = ["--group-initial-rebalance-delay", "0s"]

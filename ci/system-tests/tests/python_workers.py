@@ -1,0 +1,79 @@
+"""What the tests of the Python packages for workers share."""
+
+import contextlib
+import http.server
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from brokers import eventually
+
+
+def letter(queue):
+    """Waits for the only dead letter, and returns its headers on the failure."""
+    [job] = eventually("a dead letter", lambda: queue.node.send("GET", f"/v1/{queue.dead_letters.path}/jobs").data.get("jobs"))
+    return {header["key"].removeprefix("__dlq.errors."): header.get("value") for header in job["headers"]}
+
+
+def lines(path):
+    return path.read_text().splitlines() if path.exists() else []
+
+
+@contextlib.contextmanager
+def running(worker):
+    with ThreadPoolExecutor(1) as threads:
+        run = threads.submit(worker.run)
+        try:
+            yield run
+        finally:
+            worker.stop()
+        run.result(60)
+
+
+@contextlib.contextmanager
+def python(*arguments, **options):
+    with subprocess.Popen([sys.executable, *arguments], cwd=Path(__file__).parent, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+class Relay(http.server.ThreadingHTTPServer):
+    """A proxy for a node, under the path /mq. `requests` has the paths that it has passed on.
+
+    `fault` gets each path, and returns None, a status to respond with in place of the node, or "lose" to drop the node's response.
+    """
+
+    def __init__(self, node, fault=lambda path: None):
+        super().__init__(("127.0.0.1", 0), Relaying)
+        self.node, self.fault, self.requests = node, fault, []
+        self.url = f"http://127.0.0.1:{self.server_port}/mq/"
+        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+class Relaying(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        assert self.path.startswith("/mq/v1/")
+        path, body = self.path.removeprefix("/mq"), self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        fault = self.server.fault(path)
+        if isinstance(fault, int):
+            return self.send_error(fault)
+        self.server.requests.append(path)
+        response = self.server.node.send(self.command, path, body, {"Content-Type": self.headers["Content-Type"]})
+        if fault != "lose":
+            self.send_response(response.status)
+            self.send_header("Content-Length", str(len(response.body)))
+            self.end_headers()
+            self.wfile.write(response.body)
+
+    do_GET = do_POST
+
+    def log_message(self, *_):
+        pass
