@@ -10,7 +10,7 @@ from backups import Backup, use_s3
 from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
 from confluent_kafka import Producer
 from faulty_s3 import error, faulty_s3
-from tiered_topics import TIERED, is_run, partly_evicted, read, read_values, write
+from tiered_topics import EARLIEST_LOCAL, TIERED, is_run, offset, partly_evicted, read, read_values, write
 
 TOPIC = "events"
 
@@ -45,6 +45,26 @@ def check_continues_with(node, written):
     records = read(node, TOPIC)
     assert [value for *_, value in records] == written
     assert records[-1][0] > 10**6
+
+
+def test_tier_is_evicted_although_its_first_point_ends_during_a_check_of_the_store(tmp_path, monkeypatch):
+    is_checking, has_next_point = threading.Event(), threading.Event()
+
+    def hold_check(method, key):
+        if method == "GET" and key.endswith("/points/000000000001"):
+            is_checking.set()
+            has_next_point.wait(60)
+
+    with faulty_s3() as store:
+        use_s3(monkeypatch, store.server_port)
+        store.fault = hold_check
+        with cluster(tmp_path, flags=Backup(tmp_path, url="s3://bucket/prefix").flags()) as [node]:
+            eventually("the first check", is_checking.is_set)
+            node.create(TOPIC, configs=TIERED | {"local.retention.bytes": "1"})
+            write(node, TOPIC, 128)
+            node.run("backup", "now")
+            has_next_point.set()
+            eventually("the eviction", lambda: offset(node, TOPIC, EARLIEST_LOCAL) > 0)
 
 
 def test_lost_partition_gets_back_the_records_that_only_the_point_has(node):

@@ -42,8 +42,7 @@ def tiered_node(directory):
         backup = Backup(disk, encrypted=True)
         with cluster(disk, flags=[*backup.flags(), "--memory", "256MiB"]) as [node]:
             node.backup = backup
-            # A topic that is created during the first check of the store may need a further point for its evictions.
-            eventually("the first check", lambda: (node.get("backup")["backup"] or {}).get("stored_bytes"))
+            eventually("the first point", lambda: (node.get("backup")["backup"] or {}).get("stored_bytes"))
             yield node
 
 

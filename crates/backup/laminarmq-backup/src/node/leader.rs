@@ -446,20 +446,25 @@ impl<'a> Leader<'a> {
             .as_ref()
             .is_some_and(|(history, _)| *history != writer.history.id);
         let has_recovered = !self.was_complete && self.status.error.is_none();
-        let has_unchecked_tiers = match self.maintenance.tier_trust.current() {
-            TierCheck::Pending | TierCheck::Postponed | TierCheck::Needed => true,
-            TierCheck::Done(tiers) => {
-                let is_in_point = |group: &GroupId| writer.catalog.knows(*group);
-                tiers.unchecked.iter().any(is_in_point)
-            }
-        };
+        let is_checked = matches!(self.maintenance.tier_trust.current(), TierCheck::Done(_));
         if self.maintenance.tier_trust.take_repair()
             || is_new
-            || has_unchecked_tiers
+            || !is_checked
+            || self.has_tiers_after_check()
             || (self.status.maintenance_error.is_some() && (was_demanded || has_recovered))
         {
             self.agent.request_maintenance();
         }
+    }
+
+    /// Whether the newest point has tiers that the checked one lacked. They evict nothing until the next check.
+    fn has_tiers_after_check(&self) -> bool {
+        let (Some(writer), TierCheck::Done(tiers)) =
+            (&self.writer, self.maintenance.tier_trust.current())
+        else {
+            return false;
+        };
+        (tiers.unchecked.iter()).any(|group| writer.catalog.knows(*group))
     }
 
     /// A node that marks a damaged object demands a point, but `backup verify` may know no cluster.
@@ -538,6 +543,10 @@ impl<'a> Leader<'a> {
         loop {
             if self.take_report() {
                 self.announce().await;
+                // The last round may have ended during the check.
+                if self.has_tiers_after_check() {
+                    agent.request_maintenance();
+                }
             }
             let demanded = wait_for(&agent.demands, Demands::is_pending);
             let next_round = until(
