@@ -4,7 +4,8 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from brokers import cluster, eventually
+from brokers import ADMIN, cluster, eventually
+from declarations import apply, titles, write
 from queues import Queue
 
 # No test waits so long, and few run at that time.
@@ -130,6 +131,24 @@ def test_a_schedule_needs_write_and_pauses_when_its_author_loses_that(tmp_path, 
         assert show(queue, "foreign")["pause"] is None
         assert {"pause": None, "author": "admin"}.items() <= queue.post("schedules/nightly/resume").items()
         eventually("the end of the finding", lambda: not findings_about(node, "nightly"))
+
+
+def test_an_export_and_a_prune_lose_no_schedule(tmp_path):
+    with cluster(tmp_path, logins=True) as [node]:
+        queue = Queue.create([node], "reports")
+        set_schedule(queue, "odd", YEARLY | {"headers": {"a:b": "c"}})
+        login = ["--security", "sasl_plaintext", "--password-file", tmp_path / "password", "--user"]
+        exported = node.run("cluster", "export", *login, ADMIN[0])
+        assert "`a:b`" in exported.stderr
+        set_schedule(queue, "plain", YEARLY)
+        pruned = apply(node, write(tmp_path, exported.stdout), "--prune", "--yes", *login, ADMIN[0])
+        assert titles(pruned) == ["delete schedule reports/plain"]
+
+        node.call("PUT", "users/auditor", {"password": ADMIN[1]})
+        everything = ["--cluster", "--topic", "*", "--group", "*"]
+        rights = ["--principal", "auditor", "--operation", "describe", "--operation", "describe-configs", *everything]
+        node.run("acl", "create", *rights, *login, ADMIN[0])
+        assert "may not read the schedules" in node.run("cluster", "export", *login, "auditor", status=1).stderr
 
 
 @pytest.mark.slow

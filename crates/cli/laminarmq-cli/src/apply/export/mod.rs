@@ -138,7 +138,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         if let Some(directory) = &args.schemas {
             add_schemas(&mut document, name, &mut schemas, directory, &mut stems)?;
         }
-        schedules::add(&mut document, &state, name);
+        schedules::add(&mut document, &state, name)?;
     }
     access::add(&mut document, &state)?;
     if let Some(subject) = schemas.keys().next() {

@@ -1,34 +1,35 @@
 //! The tables of the schedules of a queue, without their pauses.
 
 use laminarmq_control::queues::schedules::ScheduleDescription;
+use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use super::{Document, quoted};
-use crate::apply::file::schedules::KEY;
+use crate::apply::file::schedules::{KEY, inexpressible_header};
 use crate::apply::state::State;
 use crate::queues::schedules::spec::{HEADER, flags_of};
 
-/// Follows the last key of the queue.
-pub(super) fn add(document: &mut Document, state: &State, queue: &str) {
+/// Follows the last key of the queue. Fails if the caller may not read the schedules, because an export that lacks them would look complete.
+pub(super) fn add(document: &mut Document, state: &State, queue: &str) -> Result<(), Failure> {
     let Some(schedules) = state.schedules.get(queue) else {
-        return;
+        return Ok(());
     };
     if schedules.values().any(|description| !description.has_job) {
-        return output::warn(format_args!(
-            "the schedules of `{queue}` are left out: their values need the right to read or write the queue"
-        ));
+        let what = format_args!("you may not read the schedules of `{queue}`");
+        return Err(Failure::failed(what)
+            .hint("an export needs the right to read or write each queue that has schedules"));
     }
     let section = format!("queues.{}.{KEY}", quoted(queue));
     for description in schedules.values() {
         add_one(document, &section, description);
     }
+    Ok(())
 }
 
 fn add_one(document: &mut Document, section: &str, description: &ScheduleDescription) {
     let ScheduleDescription { queue, name, .. } = description;
     let spec = &description.schedule.spec;
-    // In a file, these characters end the name. The HTTP API takes any name.
-    if let Some(header) = (spec.headers.keys()).find(|header| header.contains([':', '='])) {
+    if let Some(header) = inexpressible_header(spec) {
         return output::warn(format_args!(
             "the schedule `{name}` of `{queue}` is left out: a file cannot declare its header `{header}`"
         ));

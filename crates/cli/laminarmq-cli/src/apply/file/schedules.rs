@@ -12,6 +12,11 @@ use crate::queues::schedules::spec::{CRON, EVERY, SpecArgs, ZONE};
 /// The key of a queue that has its schedules.
 pub(in crate::apply) const KEY: &str = "schedules";
 
+/// A header that no file can declare, because these characters end a name there. The HTTP API takes any name.
+pub(in crate::apply) fn inexpressible_header(spec: &ScheduleSpec) -> Option<&String> {
+    (spec.headers.keys()).find(|header| header.contains([':', '=']))
+}
+
 /// A schedule, as all files together declare it.
 #[derive(Debug)]
 pub(in crate::apply) struct DeclaredSchedule {

@@ -13,7 +13,7 @@ use laminarmq_text::failure::Failure;
 
 use super::{Action, Detail, Options, Plan, Stage, Step, Verb, reason};
 use crate::apply::file::Declared;
-use crate::apply::file::schedules::DeclaredSchedule;
+use crate::apply::file::schedules::{DeclaredSchedule, inexpressible_header};
 use crate::apply::state::State;
 use crate::queues::schedules::bulk::{self, ScheduleRequest};
 use crate::queues::schedules::{ABILITY, spec};
@@ -37,8 +37,9 @@ pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared, optio
         for (name, wanted) in &topic.schedules {
             compare_one(plan, queue, name, wanted, present.get(name));
         }
-        for name in (present.keys()).filter(|name| !topic.schedules.contains_key(*name)) {
-            if options.prunes {
+        let undeclared = (present.iter()).filter(|(name, _)| !topic.schedules.contains_key(*name));
+        for (name, description) in undeclared {
+            if options.prunes && inexpressible_header(&description.schedule.spec).is_none() {
                 let deletion = step(Verb::Delete, queue, name, ScheduleAction::Delete);
                 plan.steps.push(deletion);
             } else {
