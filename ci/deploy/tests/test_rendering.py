@@ -59,8 +59,8 @@ def test_rendering_is_repeatable_and_has_no_secret():
 def test_values_of_the_previous_release_can_be_reused(tmp_path):
     """`helm upgrade --reuse-values` puts the values of the installed chart in place of values.yaml."""
     chart = shutil.copytree(CHART, tmp_path / "chart")
-    # The table begins with the newest release. Its values.yaml is kept as a copy, because a shallow clone lacks its commit.
-    version = re.findall(r"^\| (\d+\.\d+\.\d+)\b", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE)[0]
+    # The first release with a commit is the previous one. Its values.yaml is kept as a copy, because a shallow clone lacks that.
+    version = re.findall(r"^\| (\d+\.\d+\.\d+) \| `", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE)[0]
     shutil.copy(ROOT / f"ci/deploy/released-values/{version}.yaml", chart / "values.yaml")
     mirror = {"mirror": {"enabled": True, "source": "kafka:9092"}}
     restore = SECURED | {"replicas": 1, "restore": {"enabled": True}}
