@@ -20,8 +20,9 @@ Examples:
   laminarmq backup restart --store-lost      with tiered topics, at the same location or at a new one
 
 Use it after a change of the key, or if the cluster cannot continue its history. The old points can
-still be restored with --history. They no longer expire: run `laminarmq backup delete` when you are
-done. Tiers are not uploaded again, so keep an old key in a later line of the key file.";
+still be restored with --history and the old key file. They no longer expire: when you are done,
+run `laminarmq backup delete`. Tiers are not uploaded again, so also keep an old key in a later line
+of the new key file.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {

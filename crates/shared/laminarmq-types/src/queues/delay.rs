@@ -23,7 +23,9 @@ pub enum InvalidDelay {
         "the header {DUE_HEADER} is {0}, which looks like seconds or a duration; it must be the due time in milliseconds since the Unix epoch"
     )]
     WrongUnit(i64),
-    #[error("the job is delayed by {delay_ms} ms, but queue.delay.max.ms of the topic is {max_ms}")]
+    #[error(
+        "the job is delayed by {delay_ms} ms, but queue.delay.max.ms of the topic is {max_ms}; raise it with `laminarmq queue alter --max-delay`"
+    )]
     TooLong { delay_ms: u64, max_ms: u64 },
     #[error(
         "the queue takes no delayed jobs, because it has queue.order=key or queue.delay.max.ms=0"
