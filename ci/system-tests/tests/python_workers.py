@@ -44,7 +44,7 @@ def python(*arguments, **options):
 class Relay(http.server.ThreadingHTTPServer):
     """A proxy for a node, under the path /mq. `requests` has the paths that it has passed on.
 
-    `fault` gets each path, and returns None, a status to respond with in place of the node, or "lose" to drop the node's response.
+    `fault` gets each path, and returns None, a status to send in place of the node, or "lose" to drop the node's response.
     """
 
     def __init__(self, node, fault=lambda path: None):

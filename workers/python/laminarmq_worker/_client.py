@@ -83,7 +83,7 @@ class Client:
             try:
                 [place] = self._nodes.call(request)["records"]
             except BrokerError as error:
-                if timing and error.code == "invalid_request":
+                if timing and error.status == 422:
                     error.detail += "; the limit of a delay is set with `laminarmq queue alter --max-delay`"
                 raise
         return Sent(place["partition"], place["offset"], bool(place.get("duplicate")))
