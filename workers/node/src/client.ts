@@ -24,6 +24,8 @@ export interface Sent {
   duplicate: boolean;
 }
 
+type Stored = { records: [{ partition: number; offset: number; duplicate?: boolean }] };
+
 /** Kept outside the clients, so that their workers get the secrets, and their logs do not. */
 export const settingsOf = new WeakMap<Client, Settings>();
 
@@ -60,14 +62,16 @@ export class Client {
     for (let failures = 0; secondsLeft() > 0; failures++) {
       try {
         const seconds = Math.min(attemptSeconds, secondsLeft());
-        const { records } = await this.#transport.post<{ records: [Sent] }>(post, seconds);
-        const [{ partition, offset, duplicate }] = records;
-        return { partition, offset, duplicate: duplicate === true };
+        const { records } = await this.#transport.post<Stored>(post, seconds);
+        const [{ partition, offset, duplicate = false }] = records;
+        return { partition, offset, duplicate };
       } catch (error) {
         if (error instanceof LaminarmqError) error.mayBeStored = mayBeStored ||= error.mayBeStored;
         if (!isTransient(error)) throw error;
         cause = error;
-        await sleep(Math.min(backoff(failures, error), secondsLeft()) * 1000);
+        const pause = backoff(failures, error);
+        if (pause >= secondsLeft()) break;
+        await sleep(pause * 1000);
       }
     }
     const what = `a send to ${JSON.stringify(queue)} has timed out after ${this.#timeout} s`;

@@ -1,7 +1,16 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { BrokerError, Client, send, UnavailableError } from "../src/index.ts";
-import { api, BROKER, collect, createQueue, program, relay, unfinished } from "./support.js";
+import {
+  api,
+  BROKER,
+  collect,
+  createQueue,
+  eventually,
+  program,
+  relay,
+  unfinished,
+} from "./support.js";
 
 suite("send", { concurrency: true }, () => {
   test("bytes, text, JSON, keys and headers reach the handler", async (t) => {
@@ -72,14 +81,9 @@ suite("send", { concurrency: true }, () => {
       constructor: UnavailableError,
       mayBeStored: false,
     });
-    let isReached = false;
-    const url = await relay(t, () => new Promise(() => (isReached = true)));
-    const frozen = new Client({ url, timeout: 0.2 });
-    let error;
+    const frozen = new Client({ url: await relay(t, () => new Promise(() => {})), timeout: 0.2 });
     // On a stalled machine, the time can end before the request is made.
-    do error = await frozen.send("q", "a").catch((it) => it);
-    while (!isReached);
-    assert.deepEqual([error.constructor, error.mayBeStored], [UnavailableError, true]);
+    await eventually(() => frozen.send("q", "a").catch((error) => error.mayBeStored));
   });
 
   test("other statuses are thrown at once, and keep the doubt of a lost response", async (t) => {

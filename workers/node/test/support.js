@@ -75,7 +75,7 @@ export function program(t, source) {
  * and a function that passes it on. It returns a response, or nothing to close the connection.
  */
 export async function relay(t, intercept) {
-  const server = http.createServer(async (request, response) => {
+  const server = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
     assert.match(request.url, /^\/mq\/v1\//);
     const [url, body] = [new URL(BROKER + request.url.slice(3)), await buffer(request)];
     const pass = () => fetch(url, { method: "POST", body });

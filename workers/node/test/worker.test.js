@@ -67,10 +67,11 @@ suite("worker", { concurrency: true }, () => {
 
   test("leases are extended while the event loop is blocked, and SIGTERM waits", async (t) => {
     const queue = await queueWith("ab", { lease: 1, max_deliveries: 100 });
-    let extensions = 0;
-    const url = await relay(t, ({ body }, pass) => {
-      if (body.includes('"extend"')) extensions++;
-      return pass();
+    const extensions = [];
+    const url = await relay(t, async ({ body }, pass) => {
+      const response = await pass();
+      if (body.includes('"extend"')) extensions.push(await response.clone().json());
+      return response;
     });
     const child = program(
       t,
@@ -80,8 +81,7 @@ suite("worker", { concurrency: true }, () => {
     );
     await once(child.stdout, "data");
     // Each follows a quarter of a lease after the last. A machine that stalls may lose the lease.
-    const isLost = async () => (await api(`queues/${queue}`)).held === 0 && extensions > 0;
-    await eventually(async () => extensions >= 5 || (await isLost()));
+    await eventually(() => extensions.length >= 5 || extensions.at(-1)?.failures.length);
     child.kill("SIGTERM");
     child.stdin.end();
     const [status, errors] = await child.ended;
