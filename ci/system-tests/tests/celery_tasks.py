@@ -32,6 +32,11 @@ def explode():
     raise ValueError("no address")
 
 
+@app.task(name="expected", throws=(KeyError,))
+def expected():
+    raise KeyError("no such user")
+
+
 @app.task(name="die")
 def die():
     note("dying")

@@ -79,18 +79,19 @@ def test_tasks_retries_chains_groups_and_failures(site, pool):
 @pytest.mark.parametrize("pool", ["prefork", pytest.param("threads", marks=slow), pytest.param("solo", marks=slow)])
 def test_prefetched_tasks_keep_their_leases_and_go_back(site, pool):
     Queue.create([site.node], site.queue.name, lease=1)
-    for word in "abc":
+    # As many as the worker prefetches, so that it cannot receive one again after a stall of the machine.
+    for word in "abcd":
         site.send("block", word)
     with Relay(site.node) as relay, site.worker(pool, broker_url=relay.url.replace("http", "laminarmq")) as worker:
         site.noted("a")
         eventually("three extensions", lambda: relay.requests.count(f"/v1/{site.queue.path}/outcomes") >= 3)
-        site.queue.reaches(held=3)
+        site.queue.reaches(held=4)
         worker.terminate()
         eventually("the shutdown", lambda: (site.directory / "stopping").exists())
         (site.directory / "go").touch()
         assert worker.wait(60) == 0
     # A pool may start further tasks before the shutdown has reached it.
-    unstarted = 3 - len(site.notes())
+    unstarted = 4 - len(site.notes())
     site.queue.reaches(ready=unstarted)
     assert [job["deliveries"] for job in site.queue.take(unstarted)] == [1] * unstarted
 
@@ -131,6 +132,28 @@ def test_a_retry_waits_at_the_broker_in_the_queue_of_its_task(site):
     with site.worker("solo"):
         site.noted("try 0")
         site.queue.reaches(delayed=1)
+
+
+@slow
+def test_a_time_limit_makes_a_dead_letter_and_an_expected_error_does_not(site):
+    site.send("expected")
+    site.send("block", "a", time_limit=1)
+    with site.worker():
+        assert "TimeLimitExceeded" in str(letter(site.queue))
+        site.queue.reaches()
+    site.queue.dead_letters.reaches(ready=1)
+
+
+@slow
+def test_a_consumer_works_without_an_event_loop(site):
+    site.send("note", "a")
+    messages = []
+    with site.app.connection_for_read() as connection:
+        with connection.Consumer([CeleryQueue(site.queue.name)], on_message=messages.append):
+            connection.drain_events(timeout=60)
+            messages[0].ack()
+    assert messages[0].headers["task"] == "note"
+    site.queue.reaches()
 
 
 def test_delays_exceed_the_default_limit_or_name_it(site):

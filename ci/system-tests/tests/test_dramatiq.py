@@ -12,6 +12,12 @@ from python_workers import Relay, letter
 from queues import Queue
 
 
+@pytest.fixture(autouse=True)
+def short_polls(monkeypatch):
+    """Each stop of a worker waits for its poll."""
+    monkeypatch.setattr("laminarmq_worker._receiver.POLL_SECONDS", 0.05)
+
+
 @pytest.fixture
 def queue(node, request):
     return Queue(node, request.node.name)

@@ -76,8 +76,8 @@ class Worker:
                 signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
         def on_signal(*_: object) -> None:
-            restore()
             self.stop()
+            restore()
 
         for number in previous:
             signal.signal(number, on_signal)
