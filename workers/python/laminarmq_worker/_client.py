@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TypedDict, Unpack
 
-from ._errors import BrokerError, ConfigurationError
+from ._errors import ConfigurationError
 from ._job import seconds
 from ._nodes import Nodes, Request, queue_path
 from ._settings import File, Login, parse_urls, tls_context
@@ -80,12 +80,7 @@ class Client:
             request = Request(
                 f"send a job to {queue!r}", f"{queue_path(queue)}/jobs", line, query, media_type="application/jsonl"
             )
-            try:
-                [place] = self._nodes.call(request)["records"]
-            except BrokerError as error:
-                if timing and error.status == 422:
-                    error.detail += "; the limit of a delay is set with `laminarmq queue alter --max-delay`"
-                raise
+            [place] = self._nodes.call(request)["records"]
         return Sent(place["partition"], place["offset"], bool(place.get("duplicate")))
 
 
