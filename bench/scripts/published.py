@@ -30,6 +30,7 @@ QUEUE_LOADS = {"1-single": (1, 1), "16-single": (16, 1), "256-single": (256, 1),
 SINGLE_JOB_LOADS = {load: workers for load, (workers, held) in QUEUE_LOADS.items() if held == 1}
 # The names in bench/queues, and in the manual.
 SYNCED_QUEUES = {"laminarmq": "laminarmq", "nats-sync": "NATS", "rabbitmq": "RabbitMQ"}
+CELERY_LOAD, CELERY_PEERS = "celery", {"redis": "Redis", "rabbitmq": "RabbitMQ"}
 LIBRARY_LOADS = ["append, single", "append, 64 at a time", "durable, 1 thread", "durable, 16 threads", "queue, single"]
 
 
@@ -134,6 +135,13 @@ def synced_jobs(results: Results) -> str:
     return table(columns, (row(load, system) for load in SINGLE_JOB_LOADS for system in SYNCED_QUEUES))
 
 
+def celery(results: Results) -> str:
+    rounds = results[CELERY_LOAD]
+    peers = (cell for peer in CELERY_PEERS for cell in (rates(rounds[peer]), f"**{ratio(rounds, peer):.2f}**"))
+    columns = ["load", "laminarmq", *(column for name in CELERY_PEERS.values() for column in (name, f"times {name}"))]
+    return table(columns, [["empty tasks", rates(rounds["laminarmq"]), *peers]])
+
+
 def library(results: Results) -> str:
     """bench/rivals reports only its medians, in thousands of records a second. The ratios refer to its first subject."""
 
@@ -206,6 +214,7 @@ SECTIONS = {
     "library": Section("rivals", LIBRARY_LOADS, [], 3, library),
     "queues": Section("queues", [*QUEUE_LOADS], ["nats"], 6, jobs, jobs_headline),
     "synced-queues": Section("queues", [*SINGLE_JOB_LOADS], ["nats-sync", "rabbitmq"], 7, synced_jobs, synced_jobs_headline),
+    "celery": Section("queues", [CELERY_LOAD], [*CELERY_PEERS], 3, celery),
     "lone": Section("peers", [LONE_LOAD], ["limit"], 2, lone_request),
     "latency": against_kafka(FIXED_RATE_LOADS, 10, latency, latency_headline),
     "replicas": against_kafka(REPLICATED_LOADS, 9, lambda results: throughput(results, REPLICATED_LOADS), replicas_headline),

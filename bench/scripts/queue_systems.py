@@ -1,11 +1,13 @@
-"""The systems that bench/queues measures, each as one node. The program in bench/jobs is the client of all."""
+"""The systems that bench/queues measures, each as one node. Their clients are bench/jobs and celery_load.py."""
 # mypy: allow-untyped-calls
 
+import contextlib
 import json
 import os
-import shutil
+import signal
 import socket
 import subprocess
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,7 +18,7 @@ from rounds import Figures
 from systems import JAVA, NATS_MODULES, PEERS, System, need
 
 GENERATOR = f"{PEERS}/jobs"
-RABBITMQ_PACKAGE, RABBITMQ_PREFIX = "rabbitmq-server=4.2.5", f"{PEERS}/rabbitmq"
+CELERY_PACKAGES, CELERY_PREFIX = ["celery[redis]==5.7.0", "urllib3==2.8.1"], f"{PEERS}/celery"
 # The settings of the servers: one node, which syncs if it does so by default.
 DEFAULTS = Load("queues", sync=True, defaults=True)
 # Accepted jobs stay in a log. This deletes them, so that a warm-up cannot fill the disk.
@@ -33,10 +35,38 @@ class Workers:
     def name(self) -> str:
         return f"{self.count}-{'single' if self.batch == 1 else 'batches'}"
 
+    def runs_on(self, system: QueueSystem) -> bool:
+        return bool(system.protocol)
 
-def build_generator() -> None:
+    def command(self, system: QueueSystem) -> list[str]:
+        flags = [f"-protocol={system.protocol}", f"-address={system.address}", f"-queue={self.name}"]
+        return [GENERATOR, *flags, f"-workers={self.count}", f"-batch={self.batch}", *system.client_flags]
+
+
+class CeleryWorker:
+    name = "celery"
+
+    def runs_on(self, system: QueueSystem) -> bool:
+        return bool(system.celery_url)
+
+    def command(self, system: QueueSystem) -> list[str]:
+        variables = [f"PYTHONPATH={ROOT}/workers/python:{ROOT}/bench/scripts", f"CELERY_BROKER_URL={system.celery_url}"]
+        return ["env", "--chdir", system.directory, *variables, f"{CELERY_PREFIX}/bin/python", "-B", "-m", "celery_load"]
+
+
+type Clients = Workers | CeleryWorker
+
+
+def install_clients() -> None:
     need("go", "golang")
     subprocess.run(["go", "build", "-buildvcs=false", "-o", GENERATOR, "."], cwd=f"{ROOT}/bench/jobs", check=True)
+    subprocess.run([sys.executable, "-m", "venv", CELERY_PREFIX], check=True)
+    subprocess.run([f"{CELERY_PREFIX}/bin/pip", "install", "-q", "--disable-pip-version-check", *CELERY_PACKAGES], check=True)
+
+
+def conda_programs(name: str, package: str) -> str:
+    """Installs the package unless it is there, and returns the directory of its programs."""
+    return subprocess.check_output([f"{ROOT}/ci/conda", name, package], text=True).strip() + "/bin"
 
 
 def await_port(address: str) -> None:
@@ -50,7 +80,8 @@ def await_port(address: str) -> None:
 
 
 class QueueSystem(System):
-    protocol: str
+    # For bench/jobs, and for Celery. Empty: that client cannot use the system.
+    protocol = celery_url = ""
     # What the acknowledgements of a job and of an outcome mean.
     guarantee: str
     client_flags: tuple[str, ...] = ()
@@ -65,18 +96,19 @@ class QueueSystem(System):
     def create_queue(self, name: str) -> None:
         """Unless the generator does that."""
 
-    def start_workers(self, workers: Workers) -> None:
+    def start_workers(self, workers: Clients) -> None:
         """They stay connected for all rounds of their load."""
         self.stop_workers()
         self.reset_memory_peak()
         self.create_queue(workers.name)
-        flags = [f"-protocol={self.protocol}", f"-address={self.address}", f"-queue={workers.name}"]
-        flags += [f"-workers={workers.count}", f"-batch={workers.batch}", *self.client_flags]
-        self.generator = subprocess.Popen([GENERATOR, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.generator = subprocess.Popen(
+            workers.command(self), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, process_group=0
+        )
 
     def stop_workers(self) -> None:
         if self.generator:
-            self.generator.kill()
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.generator.pid, signal.SIGKILL)
             self.generator.communicate()
             self.generator = None
 
@@ -93,6 +125,11 @@ class QueueSystem(System):
 
 class Laminarmq(QueueSystem, systems.Laminarmq):
     protocol, guarantee = "kafka", "jobs, deliveries and outcomes synced"
+
+    def start(self) -> None:
+        self.http = free_address()
+        self.celery_url = f"laminarmq://{self.http}"
+        super().start()
 
     def create_queue(self, name: str) -> None:
         self.command("queue", "create", name, "-p", 1, *RETENTION)
@@ -141,23 +178,20 @@ class SyncedNats(Nats):
 
 class RabbitMq(QueueSystem):
     protocol, guarantee = "amqp", "jobs synced; outcomes have no response"
-    search_path = os.pathsep.join([f"{RABBITMQ_PREFIX}/bin", *os.get_exec_path()])
 
     @staticmethod
-    def install() -> None:
-        if not shutil.which("rabbitmq-server", path=RabbitMq.search_path):
-            need("micromamba", "it, or RabbitMQ 4")
-            create = ["micromamba", "create", "--yes", "--quiet", "--prefix", RABBITMQ_PREFIX, "--channel", "conda-forge"]
-            subprocess.run([*create, RABBITMQ_PACKAGE], check=True)
+    def install() -> str:
+        return conda_programs("rabbitmq", "rabbitmq-server=4.2.5")
 
     def start(self) -> None:
         self.address = address = free_address()
+        self.celery_url = f"amqp://{address}"
         names, distribution = free_address(), free_address()
         home = Path(self.directory)
         (home / "rabbitmq.conf").write_text(f"listeners.tcp.1 = {address}\ndistribution.listener.interface = 127.0.0.1\n")
         (home / "plugins").write_text("[].\n")
         variables = {
-            "PATH": self.search_path,
+            "PATH": os.pathsep.join([self.install(), *os.get_exec_path()]),
             "HOME": home,
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": names.split(":")[1],
@@ -178,10 +212,27 @@ class RabbitMq(QueueSystem):
         await_port(address)
 
 
+class Redis(QueueSystem):
+    guarantee = "jobs, deliveries and outcomes synced"
+
+    @staticmethod
+    def install() -> str:
+        return conda_programs("redis", "redis-server=8.8.0")
+
+    def start(self) -> None:
+        self.address = address = free_address()
+        self.celery_url = f"redis://{address}"
+        host, port = address.split(":")
+        durability = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""]
+        self.spawn(f"{self.install()}/redis-server", "--bind", host, "--port", port, *durability)
+        await_port(address)
+
+
 SYSTEMS: dict[str, type[QueueSystem]] = {
     "laminarmq": Laminarmq,
     "kafka": Kafka,
     "rabbitmq": RabbitMq,
     "nats": Nats,
     "nats-sync": SyncedNats,
+    "redis": Redis,
 }
