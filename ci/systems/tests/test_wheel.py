@@ -217,3 +217,20 @@ def test_only_a_static_binary_is_tagged_for_other_distributions(linking, systems
 def test_other_files_get_no_tag(content):
     with pytest.raises(ValueError, match="not a program"):
         platform_tags(content)
+
+
+def test_the_package_for_workers_works_beside_it(venv, project):
+    run(*PIP, "--python", venv / "bin/python", "install", ROOT / "workers/python")
+    project.test("""
+        import subprocess
+        from laminarmq_worker import Client, Worker
+
+        def test(laminarmq_broker):
+            create = [laminarmq.binary_path(), "queue", "create", "mails", "-b", laminarmq_broker.bootstrap_servers]
+            subprocess.run(create, check=True)
+            client, values = Client(laminarmq_broker.http_url), []
+            client.send("mails", "ada")
+            worker = Worker("mails", lambda job: (values.append(job.text()), worker.stop()), client=client)
+            worker.run()
+            assert values == ["ada"]
+    """)
