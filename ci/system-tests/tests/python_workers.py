@@ -2,6 +2,7 @@
 
 import contextlib
 import http.server
+import json
 import subprocess
 import sys
 import threading
@@ -44,7 +45,8 @@ def python(*arguments, **options):
 class Relay(http.server.ThreadingHTTPServer):
     """A proxy for a node, under the path /mq. `requests` has the paths that it has passed on.
 
-    `fault` gets each path, and returns None, a status to send in place of the node, or "lose" to drop the node's response.
+    `fault` gets each path, and returns None, a status to send in place of the node, "lose" to drop the node's response, or
+    "cut off" to fail each outcome as a node without a cluster does.
     """
 
     def __init__(self, node, fault=lambda path: None):
@@ -66,12 +68,20 @@ class Relaying(http.server.BaseHTTPRequestHandler):
         if isinstance(fault, int):
             return self.send_error(fault)
         self.server.requests.append(path)
+        if fault == "cut off":
+            failures = [
+                {"receipt": it["receipt"], "status": 503, "code": "", "detail": ""} for it in json.loads(body)["outcomes"]
+            ]
+            return self.respond(200, json.dumps({"failures": failures}).encode())
         response = self.server.node.send(self.command, path, body, {"Content-Type": self.headers["Content-Type"]})
         if fault != "lose":
-            self.send_response(response.status)
-            self.send_header("Content-Length", str(len(response.body)))
-            self.end_headers()
-            self.wfile.write(response.body)
+            self.respond(response.status, response.body)
+
+    def respond(self, status, body):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
 
     do_GET = do_POST
 

@@ -107,11 +107,42 @@ def test_a_task_that_kills_its_process_becomes_a_dead_letter(site):
 
 @slow
 def test_a_killed_worker_loses_no_task(site):
-    Queue.create([site.node], site.queue.name, lease=1)
+    Queue.create([site.node], site.queue.name, lease=1, max_deliveries=100)
     site.send("block", "a")
     with site.worker():
         site.noted("a")
     site.queue.reaches(ready=1)
+
+
+@slow
+def test_a_cold_shutdown_of_gevent_loses_no_task(site):
+    site.send("block", "a")
+    with site.worker("gevent") as worker:
+        site.noted("a")
+        worker.send_signal(signal.SIGQUIT)
+        worker.wait(60)
+    site.queue.reaches(ready=1)
+
+
+@slow
+def test_a_retry_that_cannot_be_sent_is_left_to_the_queue(site):
+    Queue.create([site.node], site.queue.name, order="key", max_deliveries=2)
+    site.send("flaky", 1)
+    with site.worker():
+        assert "takes no delayed jobs" in letter(site.queue)["detail"]
+    assert site.notes() == ["try 0", "try 0"]
+
+
+@slow
+def test_a_task_that_kills_its_worker_takes_no_prefetched_one_with_it(site):
+    Queue.create([site.node], site.queue.name, max_deliveries=3)
+    site.send("block", "a")
+    site.send("note", "b")
+    for _ in range(2):
+        site.queue.finish_all(site.queue.take(2), "release")
+    with site.worker("solo"):
+        site.noted("a")
+        eventually("the return of the other task", lambda: site.queue.describe()["held"] == 1)
 
 
 @slow

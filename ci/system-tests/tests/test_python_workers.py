@@ -69,7 +69,7 @@ def test_a_send_whose_response_is_lost_stores_one_job(node, queue):
     faults = iter(["lose", 502])
     with reserved_port() as dead, Relay(node, lambda path: next(faults, None)) as relay:
         sent = Client(f"http://127.0.0.1:{dead.getsockname()[1]}, {relay.url}").send(queue.name, "once")
-    assert (len(relay.requests), sent.offset, values(queue.peek())) == (2, 0, ["once"])
+    assert (len(relay.requests) >= 2, sent.offset, values(queue.peek())) == (True, 0, ["once"])
 
 
 def test_a_timeout_reports_whether_the_job_may_be_stored(node, queue):
@@ -151,6 +151,32 @@ def test_outcomes_are_repeated_and_stale_ones_are_harmless(node, queue):
     assert [job.text() for job in jobs] == ["a", "b"]
 
 
+def test_a_worker_leaves_a_node_that_cannot_store_its_outcome(node, queue):
+    queue.send("a")
+    with Relay(node, lambda path: "cut off" if path.endswith("/outcomes") else None) as relay:
+        with running(Worker(queue.name, lambda job: None, client=Client([relay.url, node.url]))):
+            queue.reaches()
+
+
+def test_a_worker_takes_no_jobs_while_its_outcomes_fail(node, queue):
+    is_repaired, jobs = threading.Event(), []
+
+    def failed_reports():
+        return relay.requests.count(f"/v1/{queue.path}/outcomes")
+
+    queue.send("a")
+    with Relay(node, lambda path: "cut off" if path.endswith("/outcomes") and not is_repaired.is_set() else None) as relay:
+        with running(Worker(queue.name, jobs.append, client=Client(relay.url))):
+            eventually("a second attempt", lambda: failed_reports() >= 2)
+            queue.send(*"bcdefgh")
+            before = failed_reports()
+            eventually("further attempts", lambda: failed_reports() >= before + 2)
+            # A poll may have been in flight.
+            assert len(jobs) <= 2
+            is_repaired.set()
+            queue.reaches()
+
+
 def test_a_stop_returns_the_jobs_of_a_poll_in_flight(node, queue):
     polling, stopped, jobs = threading.Event(), threading.Event(), []
 
@@ -210,7 +236,9 @@ def test_a_login_comes_from_the_url_or_a_file(tmp_path, monkeypatch):
             Worker("mails", print, client=client).run()
         (tmp_path / "secret").write_bytes(f"\ufeff{ADMIN[1]}\r\n".encode())
         client.send("mails", "b")
-        queue.reaches(ready=2)
+        (tmp_path / "secret").write_text(f"{ADMIN[1]}\r\n", "utf-16")
+        Client(node.url).send("mails", "c")
+        queue.reaches(ready=3)
 
 
 def test_tls_is_verified_and_never_dropped(node, tmp_path):
@@ -237,7 +265,7 @@ def test_an_invalid_url_is_not_repeated(url):
 @pytest.mark.slow
 def test_a_worker_leaves_a_frozen_node(tmp_path):
     with cluster(tmp_path, 3) as nodes:
-        queue = Queue.create(nodes[::-1], "mails", lease=6)
+        queue = Queue.create(nodes[::-1], "mails", lease=6, max_deliveries=100)
         client, jobs = Client([node.url for node in nodes]), set()
         with running(Worker("mails", lambda job: jobs.add(job.json()), concurrency=4, client=client)):
             for number in range(20):

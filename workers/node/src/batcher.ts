@@ -1,6 +1,6 @@
 /** Combines the outcomes of a queue that arise while a request is in flight. */
 
-import { BrokerError, hasCode, type Problem } from "./errors.ts";
+import { BrokerError, type Problem } from "./errors.ts";
 import type { Outcome } from "./outcome.ts";
 import type { Transport } from "./transport.ts";
 
@@ -52,6 +52,8 @@ export class Batcher {
     try {
       const seconds = Math.min(...batch.map((it) => it.seconds));
       const { failures } = await this.#transport.post<Failures>(post, seconds);
+      // A node that has lost its cluster responds in this way.
+      if (failures.some((it) => it.status >= 500)) this.#transport.moveOn();
       const problems = new Map(failures.map((it) => [it.receipt, it]));
       for (const { receipt, resolve, reject } of batch) {
         const problem = problems.get(receipt);
@@ -59,12 +61,7 @@ export class Batcher {
         else resolve();
       }
     } catch (error) {
-      // One invalid outcome, such as too long a delay, fails the whole request.
-      const isMixed = batch.length > 1 && hasCode(error, "invalid_request");
-      for (const entry of batch) {
-        if (isMixed) await this.#post([entry]);
-        else entry.reject(error);
-      }
+      for (const { reject } of batch) reject(error);
     }
   }
 }

@@ -7,7 +7,7 @@ import { resolveSettings, type ClientOptions, type Settings } from "./settings.t
 import { ATTEMPT_SECONDS, backoff, Transport, type Post } from "./transport.ts";
 
 export interface SendOptions {
-  key?: string | Uint8Array | undefined;
+  key?: string | Uint8Array | null | undefined;
   headers?: Readonly<Record<string, string | Uint8Array>> | undefined;
   /** Seconds until the job is delivered. */
   delay?: number | undefined;
@@ -45,7 +45,9 @@ export class Client {
   /** Stores a job once. Bytes and strings are stored as they are, and other values as JSON. */
   async send(queue: string, value: unknown, options: SendOptions = {}): Promise<Sent> {
     const deadline = performance.now() + this.#timeout * 1000;
-    const { delay, at, id } = options;
+    const { at, id } = options;
+    // A negative delay has passed already.
+    const delay = options.delay === undefined ? undefined : Math.max(0, options.delay);
     const path = `queues/${encodeURIComponent(queue)}/jobs`;
     const query = { format: "records", delay, due: at?.getTime(), id };
     const body = encode(value, options);
@@ -94,10 +96,10 @@ export async function send(queue: string, value: unknown, options?: SendOptions)
   return defaultClient().send(queue, value, options);
 }
 
-function encode(value: unknown, { key, headers = {} }: SendOptions): string {
+function encode(value: unknown, { key = null, headers = {} }: SendOptions): string {
   return JSON.stringify({
     ...field("value", value),
-    ...(key !== undefined && field("key", key)),
+    ...(key !== null && field("key", key)),
     headers: Object.entries(headers).map(([name, it]) => ({ key: name, ...field("value", it) })),
   });
 }

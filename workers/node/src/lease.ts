@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Batcher } from "./batcher.ts";
 import { hasCode, isOutage, messageOf } from "./errors.ts";
 import { nameOf, type Delivery } from "./job.ts";
-import { outcomeOf, type Outcome } from "./outcome.ts";
+import type { Outcome } from "./outcome.ts";
 import { ATTEMPT_SECONDS, backoff } from "./transport.ts";
 
 /** What the leases of a queue share. */
@@ -50,10 +50,6 @@ export class Lease {
       try {
         return await holder.outcomes.submit(this.#job.receipt, outcome, ATTEMPT_SECONDS);
       } catch (error) {
-        if (outcome.outcome === "postpone" && hasCode(error, "invalid_request")) {
-          this.#warn("cannot be postponed, and is released", error);
-          return this.#store(outcomeOf(error));
-        }
         // Most likely an earlier attempt has succeeded, and only its response was lost.
         if (failures > 0 && hasCode(error, "stale_receipt")) return;
         if (hasCode(error, ...LOST)) return this.#warn("has ended too late for its outcome", error);

@@ -7,6 +7,9 @@ export class Reject extends Error {
   override name = "Reject";
 }
 
+/** A longer delay would make the broker reject all outcomes of the same request. */
+const POSTPONE_SECONDS_MAX = 7 * 86_400;
+
 /** A handler throws it for a job that it cannot do yet. That uses up no delivery. */
 export class Postpone extends Error {
   override name = "Postpone";
@@ -15,10 +18,10 @@ export class Postpone extends Error {
   /** @param delay Seconds until the next delivery; by default the backoff of the queue. */
   constructor(delay?: number) {
     super("the job is postponed");
-    if (delay !== undefined && !(Number.isFinite(delay) && delay >= 0)) {
-      throw new RangeError(`the delay of a job is ${delay}; use a number of seconds from 0 on`);
+    if (delay !== undefined && !(delay <= POSTPONE_SECONDS_MAX)) {
+      throw new RangeError(`cannot postpone a job by ${delay} s; choose at most seven days`);
     }
-    this.delay = delay;
+    this.delay = delay === undefined ? delay : Math.max(0, delay);
   }
 }
 

@@ -87,6 +87,7 @@ function urlsOf(list: string, asksForTls: boolean): string[] {
       const advice = "write it as http[s]://HOST:PORT[/PATH], and pass a login separately";
       throw new ConfigurationError(`a URL cannot be used; ${advice}`);
     }
+    if (!/:\/\/|:\d+(\/|$)/.test(node)) url.port = "8080";
     return url.origin + url.pathname.replace(/\/+$/, "");
   });
 }

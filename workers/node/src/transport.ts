@@ -43,9 +43,7 @@ export class Transport {
     try {
       return (await this.#exchange(this.#nodes[index]!, post, seconds)) as Body;
     } catch (error) {
-      if (isOutage(error) && index === this.#current) {
-        this.#current = (index + 1) % this.#nodes.length;
-      }
+      if (isOutage(error) && index === this.#current) this.moveOn();
       const { login } = this.#settings;
       if (login && error instanceof BrokerError && error.status === 401) {
         // The file may have a new token or password by now.
@@ -54,6 +52,10 @@ export class Transport {
       }
       throw error;
     }
+  }
+
+  moveOn(): void {
+    this.#current = (this.#current + 1) % this.#nodes.length;
   }
 
   async #exchange(node: URL, { path, query = {}, body }: Post, seconds: number): Promise<unknown> {

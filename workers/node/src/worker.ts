@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { extname } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { isGeneratorObject } from "node:util/types";
 import { Worker as Thread } from "node:worker_threads";
 import { defaultClient, settingsOf, type Client } from "./client.ts";
 import { ConfigurationError } from "./errors.ts";
@@ -100,8 +101,9 @@ export class Worker {
 
   async #call(delivery: Delivery): Promise<Outcome> {
     try {
-      await this.#handler.call(undefined, new Job(delivery));
-      return ACCEPT;
+      const result = await this.#handler.call(undefined, new Job(delivery));
+      if (!isGeneratorObject(result)) return ACCEPT;
+      throw new TypeError("the handler is a generator, so its body has not run; remove its `*`");
     } catch (thrown) {
       return outcomeOf(thrown);
     }

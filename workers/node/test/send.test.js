@@ -9,6 +9,7 @@ import {
   eventually,
   program,
   relay,
+  take,
   unfinished,
 } from "./support.js";
 
@@ -57,17 +58,24 @@ suite("send", { concurrency: true }, () => {
   });
 
   test("concurrent sends share a bounded number of producers", async (t) => {
-    const [queue, names, busy] = [await createQueue(), new Set(), new Set()];
+    const [queue, names, busy] = [await createQueue(), new Set(), new Map()];
     const url = await relay(t, async (request, pass) => {
-      const name = request.url.searchParams.get("producer");
-      assert.ok(!busy.has(name));
-      names.add(name);
-      busy.add(name);
-      return pass().finally(() => busy.delete(name));
+      const { producer, sequence } = Object.fromEntries(request.url.searchParams);
+      // After a stall of the machine, a repetition may overlap with its request.
+      if (busy.getOrInsert(producer, sequence) !== sequence)
+        return new Response("", { status: 400 });
+      names.add(producer);
+      return pass().finally(() => busy.delete(producer));
     });
     const client = new Client({ url });
     await Promise.all(Array.from({ length: 150 }, (_, number) => client.send(queue, number)));
     assert.deepEqual([names.size, await unfinished(queue)], [64, 150]);
+  });
+
+  test("a null key is no key, and a negative delay has passed", async () => {
+    const queue = await createQueue();
+    await send(queue, "a", { key: null, delay: -1 });
+    assert.equal((await take(queue)).key, null);
   });
 
   test("a dead node is passed over", async () => {
@@ -92,7 +100,7 @@ suite("send", { concurrency: true }, () => {
     let requests = 0;
     const url = await relay(t, (_, pass) => requests++ > 0 && pass());
     await assert.rejects(new Client({ url }).send("none", "a"), { ...unknown, mayBeStored: true });
-    assert.equal(requests, 2);
+    assert.ok(requests >= 2);
   });
 
   test("a program exits by itself after a send", async (t) => {

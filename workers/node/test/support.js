@@ -75,7 +75,7 @@ export function program(t, source) {
  * and a function that passes it on. It returns a response, or nothing to close the connection.
  */
 export async function relay(t, intercept) {
-  const server = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
+  async function serve(request, response) {
     assert.match(request.url, /^\/mq\/v1\//);
     const [url, body] = [new URL(BROKER + request.url.slice(3)), await buffer(request)];
     const pass = () => fetch(url, { method: "POST", body });
@@ -83,6 +83,10 @@ export async function relay(t, intercept) {
     if (!result) return response.destroy();
     response.writeHead(result.status, Object.fromEntries(result.headers));
     response.end(await result.text());
+  }
+  // A client abandons a request whose time is up.
+  const server = http.createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    serve(request, response).catch(() => response.destroy());
   });
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { suite, test } from "node:test";
 import { Client, Postpone, Reject, send } from "../src/index.ts";
 import { api, collect, createQueue, eventually, program, relay } from "./support.js";
-import { start, take, unfinished } from "./support.js";
+import { BROKER, start, take, unfinished } from "./support.js";
 
 async function queueWith(values, options) {
   const queue = await createQueue(options);
@@ -36,10 +36,28 @@ suite("worker", { concurrency: true }, () => {
     );
     assert.deepEqual(Object.keys(details).toSorted(), ["fail", "never", "nothing", "reject"]);
     assert.match(details.fail, /^TypeError: no mail server\n[^]*sendMail[^]*cause.*half a pair/);
-    assert.match(details.never, /delay of a retry is at most/);
+    assert.match(details.never, /at most seven days/);
     const failures = (name) => worker.lines.filter((line) => line.includes(name)).length;
     assert.deepEqual([failures("no mail server"), failures("no address")], [2, 1]);
     assert.equal((await api(`queues/${queue}`)).delayed, 1);
+  });
+
+  test("a generator is not accepted", async (t) => {
+    const queue = await queueWith(["a"], { max_deliveries: 1 });
+    start(t, queue, async function* () {});
+    await eventually(async () => (await api(`queues/${queue}`)).dead === 1);
+  });
+
+  test("a worker leaves a node that cannot store its outcome", async (t) => {
+    const queue = await queueWith(["a"]);
+    const cutOff = await relay(t, ({ url, body }, pass) => {
+      if (!url.pathname.endsWith("/outcomes")) return pass();
+      const problem = { status: 503, code: "no_leader", detail: "no leader" };
+      const failures = JSON.parse(body).outcomes.map(({ receipt }) => ({ receipt, ...problem }));
+      return Response.json({ failures });
+    });
+    await collect(t, queue, 1, { client: new Client({ url: [cutOff, BROKER] }) });
+    assert.equal(await unfinished(queue), 0);
   });
 
   test("a worker holds no more jobs than it runs, and they finish at a stop", async (t) => {

@@ -12,8 +12,8 @@ from laminarmq_worker._leases import Outcome, failure
 
 class Message(virtual.Message):
     has_started = False
-    has_failed = False
-    """If so, an acknowledgement makes it a dead letter."""
+    outcome: str | None = None
+    """`release` or `reject`, in place of the acknowledgement that Celery also gives to a task that has not succeeded."""
     failure: tuple[str, str] | None = None
     """The reason and the trace."""
 
@@ -35,8 +35,10 @@ class Message(virtual.Message):
             self.fail(repr(error), traceback.format_exc())
             raise
 
-    def fail(self, reason: str, trace: str = "", is_final: bool = True) -> None:
-        self.failure, self.has_failed = (reason, trace), is_final
+    def fail(self, reason: str, trace: str = "", outcome: str | None = "reject") -> None:
+        """The first outcome counts, because a task that Celery cancels also fails."""
+        if not self.outcome:
+            self.failure, self.outcome = (reason, trace), outcome
 
     def failed(self, outcome: str) -> Outcome:
         unexplained = f"Celery has rejected the task {(self.headers or {}).get('task')!r}; see the log of the worker"

@@ -6,7 +6,7 @@ from typing import Any, override
 from billiard.einfo import ExceptionInfo, ExceptionWithTraceback  # type: ignore[attr-defined]
 from celery import Task
 from celery.app.annotations import resolve_all
-from celery.exceptions import Ignore, Retry, TimeLimitExceeded, WorkerLostError
+from celery.exceptions import Ignore, OperationalError, Reject, Retry, TimeLimitExceeded, WorkerLostError
 from celery.worker import WorkController
 from celery.worker.request import Request
 from kombu.utils.imports import symbol_by_name
@@ -57,6 +57,12 @@ class _Reporting(Request):
         super().on_accepted(pid, time_accepted)
 
     @override
+    def cancel(self, *args: Any, **kwargs: Any) -> None:
+        """The pool of gevent reports a task that it has killed as a success."""
+        self.message.fail("Celery has cancelled the task", outcome="release")
+        super().cancel(*args, **kwargs)
+
+    @override
     def on_timeout(self, soft: bool, timeout: float) -> None:
         if not soft:
             self.message.fail(repr(TimeLimitExceeded(timeout)))
@@ -68,9 +74,16 @@ class _Reporting(Request):
         if isinstance(error, ExceptionWithTraceback):
             error = error.exc
         if not isinstance(error, (Retry, Ignore, *self.task.throws)):
-            # Celery acknowledges the task of a lost process if it has succeeded after all, or was sent again.
-            self.message.fail(repr(error), exc_info.traceback, is_final=not isinstance(error, WorkerLostError))
+            self.message.fail(repr(error), exc_info.traceback, _outcome_after(error))
         super().on_failure(exc_info, send_failed_event, return_ok)
+
+
+def _outcome_after(error: BaseException | None) -> str | None:
+    # Celery acknowledges the task of a lost process if it has succeeded after all, or was sent again.
+    if isinstance(error, WorkerLostError):
+        return None
+    # If `retry` cannot send the new job, the queue retries this one.
+    return "release" if isinstance(error, Reject) and isinstance(error.args[0], OperationalError) else "reject"
 
 
 @functools.cache

@@ -97,7 +97,7 @@ class Channel(virtual.Channel):
             transport.http._nodes,
             on_ready=functools.partial(transport.announce, self.deliver),
             on_missing=lambda: _queues.create_missing(transport.http, list(self._callbacks)),
-            linger=_queues.LINGER_SECONDS,
+            is_for_framework=True,
         )
         self._tag_to_queue[consumer_tag] = queue
         self._callbacks[queue] = (callback, no_ack)
@@ -142,15 +142,14 @@ class Channel(virtual.Channel):
 
     @override
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
-        """Celery also acknowledges a task that has failed."""
         if message := self._unacknowledged.get(delivery_tag):
-            self._finish(message, message.failed("reject") if message.has_failed else ACCEPT)
+            self._finish(message, message.failed(message.outcome) if message.outcome else ACCEPT)
 
     @override
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
         """The delivery counts, so that a task that always kills its process becomes a dead letter."""
         if message := self._unacknowledged.get(delivery_tag):
-            self._finish(message, message.failed("release" if requeue else "reject"))
+            self._finish(message, message.failed("release" if requeue else message.outcome or "reject"))
 
     def _finish(self, message: Message, outcome: Outcome) -> None:
         if self._receiver and self._unacknowledged.pop(message.job.receipt, None):

@@ -26,7 +26,7 @@ class QueueConsumer(Consumer):
     def __init__(self, client: Client, queue: str, prefetch: int, timeout: float) -> None:
         self._timeout = timeout
         self._receiver = Receiver(
-            client._nodes, on_missing=lambda: _queues.create_missing(client, [queue]), linger=_queues.LINGER_SECONDS
+            client._nodes, on_missing=lambda: _queues.create_missing(client, [queue]), is_for_framework=True
         )
         self._receiver.listen([queue], prefetch)
 

@@ -121,6 +121,10 @@ def _idle_producers(pid: int) -> deque[tuple[str, int]]:
     return deque(maxlen=IDLE_PRODUCERS_MAX)
 
 
+# A process can get the id of an ancestor. The id remains the key, for servers that fork without running such hooks.
+os.register_at_fork(after_in_child=_idle_producers.cache_clear)
+
+
 @contextmanager
 def _producer() -> Iterator[dict[str, object]]:
     """Lends a name to one request. Names are reused, because a partition remembers a limited number of them."""

@@ -9,6 +9,7 @@ import logging
 import threading
 import time
 import traceback
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -56,8 +57,12 @@ class _Lease:
 
 
 class Leases:
-    def __init__(self, nodes: Nodes, queue: str, linger: float) -> None:
-        self._nodes, self._queue, self._linger = nodes, queue, linger
+    """`on_report` is called after each request."""
+
+    def __init__(self, nodes: Nodes, queue: str, linger: float, on_report: Callable[[], None]) -> None:
+        self._nodes, self._queue, self._linger, self._on_report = nodes, queue, linger, on_report
+        # Of the latest requests, in a row.
+        self._failures = 0
         self._changed = threading.Condition()
         self._held: dict[str, _Lease] = {}
         self._outcomes: dict[str, bytes] = {}
@@ -65,12 +70,17 @@ class Leases:
         # When the thread wakes by itself; None while there is no thread.
         self._wake_at: float | None = None
 
+    @property
+    def is_behind(self) -> bool:
+        """If so, further jobs would probably run in vain, and use up their deliveries."""
+        return self._failures > 0 or len(self._outcomes) >= BATCH_OUTCOMES_MAX
+
     def hold(self, jobs: list[Job], seconds: float) -> None:
         interval = seconds / EXTENSIONS_PER_LEASE
         extend_at = time.monotonic() + interval
         with self._changed:
             self._held.update((job.receipt, _Lease(job, seconds, extend_at)) for job in jobs)
-            self._attempt_seconds = min(ATTEMPT_SECONDS, max(1.0, interval))
+            self._attempt_seconds = max(1.0, interval)
             self._wake(extend_at)
 
     def finish(self, job: Job, outcome: Outcome) -> None:
@@ -99,11 +109,12 @@ class Leases:
             try:
                 self._report(batch)
             except UnavailableError as error:
-                log.debug("%s", error)
-                time.sleep(max(next(backoff), error.retry_after))
+                log.log(logging.DEBUG if self._failures else logging.WARNING, "%s; the worker keeps trying", error)
+                self._failures, pause = self._failures + 1, max(next(backoff), error.retry_after)
             else:
-                backoff = pauses()
-                time.sleep(self._linger)
+                self._failures, pause, backoff = 0, self._linger, pauses()
+            self._on_report()
+            time.sleep(pause)
 
     def _next_batch(self) -> dict[str, bytes]:
         """Waits for work. An empty batch ends the thread."""
@@ -138,25 +149,29 @@ class Leases:
         """Raises UnavailableError if a part of the batch must be repeated."""
         sent_at = time.monotonic()
         problems = self._post(batch)
-        retried = {receipt for receipt, problem in problems.items() if problem["status"] in RETRIED_STATUSES}
+        retried = {receipt for receipt, problem in problems.items() if is_temporary(problem["status"])}
         with self._changed:
             for receipt, entry in batch.items():
                 if receipt not in retried:
                     self._settle(receipt, entry, problems.get(receipt), sent_at)
             self._changed.notify_all()
         if retried:
+            # A node that has lost its cluster responds in this way.
+            self._nodes.move_on()
             raise UnavailableError(f"{len(retried)} outcomes of {self._queue!r} are not stored yet")
 
     def _post(self, batch: dict[str, bytes]) -> dict[str, dict[str, Any]]:
         """Returns the problems by receipt."""
         body = b'{"outcomes":[%b]}' % b",".join(batch.values())
         request = Request(f"report outcomes to {self._queue!r}", f"{queue_path(self._queue)}/outcomes", body)
+        # The limit grows, so that a node that is only slow gets to respond.
+        seconds = min(ATTEMPT_SECONDS, self._attempt_seconds * (self._failures + 1))
         try:
-            return {problem["receipt"]: problem for problem in self._nodes.attempt(request, self._attempt_seconds)["failures"]}
+            return {problem["receipt"]: problem for problem in self._nodes.attempt(request, seconds)["failures"]}
         except UnavailableError:
             raise
         except Error as error:
-            if isinstance(error, BrokerError) and is_temporary(error):
+            if isinstance(error, BrokerError) and is_temporary(error.status):
                 raise UnavailableError(str(error)) from error
             return dict.fromkeys(batch, {"status": 0, "code": "", "detail": str(error)})
 
@@ -175,8 +190,9 @@ class Leases:
                 log.log(level, "an outcome for %r was rejected: %s", self._queue, problem["detail"])
 
 
-def is_temporary(error: BrokerError) -> bool:
-    return error.status >= 500 or error.status == 408
+def is_temporary(status: int) -> bool:
+    """A worker outlasts more than a sender does: any fault of a node, and a full disk."""
+    return status >= 500 or status in RETRIED_STATUSES
 
 
 def _entry(receipt: str, outcome: Outcome) -> bytes:

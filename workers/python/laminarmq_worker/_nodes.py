@@ -21,7 +21,7 @@ from ._settings import DEFAULT_PORT, Login
 ATTEMPT_SECONDS = 15.0
 CONNECT_SECONDS = 3.0
 IDLE_CONNECTIONS_MAX = 64
-RETRIED_STATUSES = (429, 502, 503, 504)
+RETRIED_STATUSES = (408, 429, 502, 503, 504)
 
 
 @dataclass
@@ -97,8 +97,12 @@ class Nodes:
                     response = self._exchange(index, request, seconds)
             return _parse(request, response)
         except UnavailableError:
-            self._current = (index + 1) % len(self._urls)
+            if self._current == index:
+                self.move_on()
             raise
+
+    def move_on(self) -> None:
+        self._current = (self._current + 1) % len(self._urls)
 
     def _exchange(self, index: int, request: Request, seconds: float) -> urllib3.BaseHTTPResponse:
         if self._pid != os.getpid():

@@ -10,8 +10,6 @@ from ._nodes import Request, pauses, queue_path
 
 # The most that a broker allows. Frameworks have no limit of their own for a delay.
 MAX_DELAY_SECONDS = 366 * 86_400
-# The pause between two requests with outcomes. A request costs more processor time than an empty task.
-LINGER_SECONDS = 0.01
 
 
 def create(client: Client, queue: str) -> None:

@@ -16,12 +16,16 @@ from ._nodes import ATTEMPT_SECONDS, Nodes, Request, pauses
 # A stop waits for the long poll in flight, because the jobs of an abandoned poll would use up a delivery.
 POLL_SECONDS = 1
 JOBS_PER_POLL_MAX = 500
+# The pause of a framework between two requests with outcomes. A request costs more processor time than an empty task.
+LINGER_SECONDS = 0.01
+# A framework retries with new jobs, so one with this delivery has been in two processes that died.
+SUSPECT_DELIVERIES = 3
 
 
 class Receiver:
     """`on_ready` gets the number of new results for `take`. `on_missing` is called when a queue does not exist.
 
-    After each request with outcomes, the next one waits `linger` seconds for more of them.
+    A framework prefetches jobs. It gets one suspect at a time, so that the job that kills it takes no others to the dead letters.
     """
 
     def __init__(
@@ -29,9 +33,10 @@ class Receiver:
         nodes: Nodes,
         on_ready: Callable[[int], object] = lambda count: None,
         on_missing: Callable[[], object] = lambda: None,
-        linger: float = 0,
+        is_for_framework: bool = False,
     ) -> None:
-        self._nodes, self._on_ready, self._on_missing, self._linger = nodes, on_ready, on_missing, linger
+        self._nodes, self._on_ready, self._on_missing, self._is_for_framework = nodes, on_ready, on_missing, is_for_framework
+        self._suspect: Job | None = None
         lock = threading.RLock()
         self._has_job, self._has_space = threading.Condition(lock), threading.Condition(lock)
         self._queues, self._limit, self._unfinished = "", 0, 0
@@ -61,6 +66,8 @@ class Receiver:
         self._leases[job.queue].finish(job, outcome)
         with self._has_space:
             self._unfinished -= 1
+            if job is self._suspect:
+                self._suspect = None
             self._has_space.notify()
 
     def stop(self) -> None:
@@ -108,12 +115,20 @@ class Receiver:
 
     def _next_request(self) -> Request | None:
         with self._has_space:
-            self._has_space.wait_for(lambda: self._stopped.is_set() or (self._queues and self._unfinished < self._limit))
+            self._has_space.wait_for(lambda: self._stopped.is_set() or self._may_poll())
             if self._stopped.is_set():
                 return None
             limit = min(self._limit - self._unfinished, JOBS_PER_POLL_MAX)
             query = {"queues": self._queues, "limit": limit, "wait": POLL_SECONDS}
             return Request(f"receive jobs from {self._queues!r}", "receive", query=query)
+
+    def _may_poll(self) -> bool:
+        is_behind = any(leases.is_behind for leases in self._leases.values())
+        return bool(self._queues) and self._unfinished < self._limit and not is_behind
+
+    def _on_report(self) -> None:
+        with self._has_space:
+            self._has_space.notify()
 
     def _poll(self, request: Request) -> None:
         try:
@@ -130,9 +145,10 @@ class Receiver:
         """All jobs of a response are of one queue."""
         queue = jobs[0].queue
         if queue not in self._leases:
-            self._leases[queue] = Leases(self._nodes, queue, self._linger)
+            self._leases[queue] = Leases(self._nodes, queue, LINGER_SECONDS * self._is_for_framework, self._on_report)
         self._leases[queue].hold(jobs, lease)
         with self._has_job:
+            jobs = [job for job in jobs if not self._postpone_second_suspect(job)]
             self._unfinished += len(jobs)
             self._inbox.extend(jobs)
             if self._stopped.is_set():
@@ -141,8 +157,17 @@ class Receiver:
             self._has_job.notify(len(jobs))
         self._on_ready(len(jobs))
 
+    def _postpone_second_suspect(self, job: Job) -> bool:
+        if not self._is_for_framework or job.deliveries < SUSPECT_DELIVERIES:
+            return False
+        if self._suspect:
+            self._leases[job.queue].finish(job, {"outcome": "postpone", "delay": POLL_SECONDS})
+            return True
+        self._suspect = job
+        return False
+
 
 def _can_wait(error: Error) -> bool:
     if isinstance(error, BrokerError):
-        return error.code == "unknown_queue" or is_temporary(error)
+        return error.code == "unknown_queue" or is_temporary(error.status)
     return isinstance(error, UnavailableError)

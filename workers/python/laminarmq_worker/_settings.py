@@ -1,6 +1,7 @@
 """Combines arguments with the variables of the command line. No error repeats a URL, which may contain a password."""
 
 import base64
+import codecs
 import os
 import ssl
 from collections.abc import Sequence
@@ -67,7 +68,9 @@ def _secret_file(name: str) -> str | None:
     if not (path := variable(name)):
         return None
     try:
-        return Path(path.strip()).expanduser().read_text("utf-8-sig").rstrip("\r\n")
+        content = Path(path.strip()).expanduser().read_bytes()
+        # PowerShell writes UTF-16.
+        return content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig").rstrip("\r\n")
     except OSError, UnicodeError:
         raise ConfigurationError(f"cannot read the file in LAMINARMQ_{name}; name a readable file in UTF-8") from None
 
@@ -85,6 +88,8 @@ class Login:
 
     def headers(self) -> dict[str, str]:
         """Reads the files of secrets again with each call."""
+        if self.token and (self.user or self.password):
+            raise ConfigurationError("both a token and a user or password are set; remove one of the two logins")
         if token := self.token or (None if self.user or self.password else _secret_file("TOKEN_FILE")):
             if not (token.isascii() and token.strip().isprintable()):
                 raise ConfigurationError("the token is not one line of ASCII; pass only the token itself")
