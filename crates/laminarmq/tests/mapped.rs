@@ -106,12 +106,11 @@ fn again(test: &str, dir: &Path, before: &str) -> (String, std::process::ExitSta
     (printed, output.status)
 }
 
-/// The number after `what` in the output.
+/// The number after `what` in the output. On one core, that begins with the name of the test, which may contain `what` too.
 fn number(printed: &str, what: &str) -> u64 {
-    let (_, behind) = printed
-        .split_once(what)
-        .unwrap_or_else(|| panic!("{what}: {printed}"));
-    behind.split_whitespace().next().unwrap().parse().unwrap()
+    (printed.split(what).skip(1))
+        .find_map(|behind| behind.split_whitespace().next()?.parse().ok())
+        .unwrap_or_else(|| panic!("{what}: {printed}"))
 }
 
 #[test]
