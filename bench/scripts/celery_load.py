@@ -61,7 +61,8 @@ def run_round(seconds: float) -> dict[str, float]:
 def main() -> None:
     flags = [f"--concurrency={CHILDREN}", "--without-mingle", "--without-gossip", "--without-heartbeat", "--logfile=celery.log"]
     command = [sys.executable, "-B", "-m", "celery", "--quiet", "--app=celery_load", "worker", *flags]
-    worker = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr, env={**os.environ, "C_FORCE_ROOT": "1"})
+    variables = {**os.environ, "C_FORCE_ROOT": "1", "PYTHONWARNINGS": "ignore"}
+    worker = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr, env=variables)
     try:
         count.delay(0)
         await_task(0)

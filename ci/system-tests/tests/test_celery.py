@@ -187,6 +187,15 @@ def test_a_consumer_works_without_an_event_loop(site):
     site.queue.reaches()
 
 
+@slow
+def test_a_task_is_stored_as_text_unless_it_is_binary(site):
+    site.send("note", "Grüße")
+    site.send("note", "packed", compression="gzip")
+    assert json.loads(json.loads(site.queue.peek()[0]["value"])["body"])[0] == ["Grüße"]
+    with site.worker("solo"):
+        site.noted("Grüße", "packed")
+
+
 def test_delays_exceed_the_default_limit_or_name_it(site):
     site.send("note", eta=datetime.now(UTC) + timedelta(days=300))
     site.queue.reaches(delayed=1)

@@ -79,7 +79,9 @@ class Channel(virtual.Channel):
             raise UnsupportedError(f"no queue of this process is bound to {exchange!r} by {routing_key!r}; name the task's queue")
         if message["properties"].get("priority"):
             _warn_of_priorities()
-        message["body"], message["properties"]["body_encoding"] = self.encode_body(message["body"], self.body_encoding)
+        # Text stays readable in the console, and does not grow by a third.
+        if not isinstance(message["body"], str):
+            message["body"], message["properties"]["body_encoding"] = self.encode_body(message["body"], self.body_encoding)
         for name in queues:
             send = _queues.send if name in self.connection.declared else Client.send
             with _as_operational_error():

@@ -16,7 +16,7 @@ from ._nodes import ATTEMPT_SECONDS, Nodes, Request, pauses
 # A stop waits for the long poll in flight, because the jobs of an abandoned poll would use up a delivery.
 POLL_SECONDS = 1
 JOBS_PER_POLL_MAX = 500
-# The pause of a framework between two requests with outcomes. A request costs more processor time than an empty task.
+# The pause of a framework after it has sent outcomes, or has emptied a queue. A request costs more processor time than an empty task.
 LINGER_SECONDS = 0.01
 # A framework retries with new jobs, so one with this delivery has been in two processes that died.
 SUSPECT_DELIVERIES = 3
@@ -140,6 +140,8 @@ class Receiver:
             raise
         if jobs := [Job._parse(job) for job in response["jobs"]]:
             self._admit(jobs, response["lease"])
+            if self._is_for_framework and len(jobs) != request.query["limit"]:
+                self._stopped.wait(LINGER_SECONDS)
 
     def _admit(self, jobs: list[Job], lease: float) -> None:
         """All jobs of a response are of one queue."""
