@@ -18,7 +18,7 @@ from rounds import Figures
 from systems import JAVA, NATS_MODULES, PEERS, System, need
 
 GENERATOR = f"{PEERS}/jobs"
-CELERY_PACKAGES, CELERY_PREFIX = ["celery[redis]==5.7.0", "urllib3==2.8.1"], f"{PEERS}/celery"
+CELERY_PACKAGES, CELERY_PREFIX = ["celery[redis]==5.7.0"], f"{PEERS}/celery"
 # The settings of the servers: one node, which syncs if it does so by default.
 DEFAULTS = Load("queues", sync=True, defaults=True)
 # Accepted jobs stay in a log. This deletes them, so that a warm-up cannot fill the disk.

@@ -82,6 +82,24 @@ def test_a_timeout_reports_whether_the_job_may_be_stored(node, queue):
     assert raised.value.may_be_stored
 
 
+def test_a_job_that_is_too_large_is_rejected_at_once(queue, client):
+    with pytest.raises(BrokerError) as raised:
+        client.send(queue.name, "a" * 20_000_000)
+    assert (raised.value.status, raised.value.may_be_stored, client.send(queue.name, "b").offset) == (413, False, 0)
+
+
+def test_a_connection_that_the_node_has_closed_is_not_used(tmp_path):
+    with cluster(tmp_path) as [node]:
+        Queue.create([node], "mails")
+        client = Client(node.url)
+        client.send("mails", "a")
+        node.kill()
+        client._nodes.timeout = 0.05
+        with pytest.raises(UnavailableError) as raised:
+            client.send("mails", "b")
+    assert not raised.value.may_be_stored
+
+
 def test_threads_reuse_a_few_producer_names(node, queue):
     with Relay(node) as relay, ThreadPoolExecutor(4) as threads:
         client = Client(relay.url)

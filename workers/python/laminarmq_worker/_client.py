@@ -15,7 +15,8 @@ from typing import TypedDict, Unpack
 
 from ._errors import ConfigurationError
 from ._job import seconds
-from ._nodes import Nodes, Request, queue_path
+from ._nodes import Nodes, queue_path
+from ._pool import Request
 from ._settings import File, Login, parse_urls, tls_context
 
 IDLE_PRODUCERS_MAX = 256

@@ -15,7 +15,8 @@ from typing import Any
 
 from ._errors import BrokerError, Error, UnavailableError
 from ._job import Job
-from ._nodes import ATTEMPT_SECONDS, RETRIED_STATUSES, Nodes, Request, pauses, queue_path
+from ._nodes import ATTEMPT_SECONDS, RETRIED_STATUSES, Nodes, pauses, queue_path
+from ._pool import Request
 
 type Outcome = dict[str, object]
 

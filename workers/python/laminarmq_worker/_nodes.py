@@ -5,34 +5,18 @@ import os
 import random
 import ssl
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
 from typing import Any
-from urllib.parse import SplitResult, quote, urlencode
+from urllib.parse import SplitResult, quote
 
-import urllib3
-from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
-
-from ._errors import BrokerError, Error, TlsError, UnavailableError
-from ._settings import DEFAULT_PORT, Login
+from ._errors import BrokerError, Error, UnavailableError
+from ._pool import Pool, Request, Response
+from ._settings import Login
 
 # A node waits 10 s for a leader before it responds with an error.
 ATTEMPT_SECONDS = 15.0
-CONNECT_SECONDS = 3.0
-IDLE_CONNECTIONS_MAX = 64
 RETRIED_STATUSES = (408, 429, 502, 503, 504)
-
-
-@dataclass
-class Request:
-    action: str
-    """Completes "cannot ..." in errors."""
-    path: str
-    body: bytes | None = None
-    query: Mapping[str, object] = field(default_factory=dict)
-    method: str = "POST"
-    media_type: str = "application/json"
 
 
 def queue_path(queue: str) -> str:
@@ -56,14 +40,9 @@ class Nodes:
         self._open_pools()
 
     def _open_pools(self) -> None:
-        self._pools = [self._pool(url) for url in self._urls]
+        """A forked process must not share the connections of its parent."""
+        self._pools = [Pool(url, self._context) for url in self._urls]
         self._pid = os.getpid()
-
-    def _pool(self, url: SplitResult) -> urllib3.HTTPConnectionPool:
-        host, port = url.hostname or "", url.port or (None if url.scheme else DEFAULT_PORT)
-        if self._context:
-            return urllib3.HTTPSConnectionPool(host, port, maxsize=IDLE_CONNECTIONS_MAX, ssl_context=self._context)
-        return urllib3.HTTPConnectionPool(host, port, maxsize=IDLE_CONNECTIONS_MAX)
 
     def call(self, request: Request) -> dict[str, Any]:
         """Repeats the unchanged request until the timeout."""
@@ -104,37 +83,16 @@ class Nodes:
     def move_on(self) -> None:
         self._current = (self._current + 1) % len(self._urls)
 
-    def _exchange(self, index: int, request: Request, seconds: float) -> urllib3.BaseHTTPResponse:
+    def _exchange(self, index: int, request: Request, seconds: float) -> Response:
         if self._pid != os.getpid():
             self._open_pools()
-        pool = self._pools[index]
-        query = urlencode({name: value for name, value in request.query.items() if value is not None})
-        target = f"{self._urls[index].path.rstrip('/')}/v1/{request.path}?{query}".removesuffix("?")
-        headers = self._headers | {"Content-Type": request.media_type}
-        timeout = urllib3.Timeout(connect=min(CONNECT_SECONDS, seconds), read=seconds)
-        try:
-            return pool.urlopen(request.method, target, request.body, headers, retries=False, redirect=False, timeout=timeout)
-        except HTTPError as cause:
-            what = f"cannot {request.action} at {pool.host}:{pool.port}: {cause}"
-            if _is_tls_mismatch(cause):
-                raise TlsError(f"{what}; check that the node has TLS, and name its CA in LAMINARMQ_TLS_CA") from cause
-            error = UnavailableError(what)
-            error.may_be_stored = not isinstance(cause, ConnectTimeoutError)
-            raise error from cause
+        return self._pools[index].exchange(request, self._headers, seconds)
 
 
-def _is_tls_mismatch(error: HTTPError) -> bool:
-    """A node that dies also causes errors of TLS, but none with these reasons."""
-    cause = error.args[0] if isinstance(error, SSLError) else None
-    reason = getattr(cause, "reason", None) or ""
-    is_mismatch = reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "TLSV1_ALERT_UNKNOWN_CA") or "CERTIFICATE" in reason
-    return is_mismatch or isinstance(cause, ValueError)
-
-
-def _parse(request: Request, response: urllib3.BaseHTTPResponse) -> dict[str, Any]:
+def _parse(request: Request, response: Response) -> dict[str, Any]:
     document = None
     with suppress(ValueError):
-        document = json.loads(response.data)
+        document = json.loads(response.body)
     if isinstance(document, dict) and response.status < 300:
         return document
     problem = document if isinstance(document, dict) else {}
@@ -142,7 +100,7 @@ def _parse(request: Request, response: urllib3.BaseHTTPResponse) -> dict[str, An
     error: Error = BrokerError(request.action, response.status, problem.get("code", ""), detail)
     if response.status in RETRIED_STATUSES:
         error = UnavailableError(str(error))
-        if response.status == 429 and (seconds := response.headers.get("Retry-After", "")).isdecimal():
-            error.retry_after = int(seconds)
+        if response.status == 429 and response.retry_after.isdecimal():
+            error.retry_after = int(response.retry_after)
     error.may_be_stored = response.status >= 500 and response.status != 507
     raise error

@@ -6,7 +6,8 @@ from typing import Any, Unpack
 
 from ._client import Client, SendOptions
 from ._errors import BrokerError
-from ._nodes import Request, pauses, queue_path
+from ._nodes import pauses, queue_path
+from ._pool import Request
 
 # The most that a broker allows. Frameworks have no limit of their own for a delay.
 MAX_DELAY_SECONDS = 366 * 86_400

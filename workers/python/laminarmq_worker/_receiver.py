@@ -11,12 +11,13 @@ from collections.abc import Callable, Sequence
 from ._errors import BrokerError, Error, UnavailableError
 from ._job import Job
 from ._leases import RETURN, Leases, Outcome, is_temporary, log
-from ._nodes import ATTEMPT_SECONDS, Nodes, Request, pauses
+from ._nodes import ATTEMPT_SECONDS, Nodes, pauses
+from ._pool import Request
 
 # A stop waits for the long poll in flight, because the jobs of an abandoned poll would use up a delivery.
 POLL_SECONDS = 1
 JOBS_PER_POLL_MAX = 500
-# The pause of a framework after it has sent outcomes, or has emptied a queue. A request costs more processor time than an empty task.
+# The pause of a framework after it has sent outcomes or emptied a queue. A request costs more than an empty task.
 LINGER_SECONDS = 0.01
 # A framework retries with new jobs, so one with this delivery has been in two processes that died.
 SUSPECT_DELIVERIES = 3
