@@ -89,6 +89,7 @@ KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test {OTHER_PACKAGES} --test 
 """
 
 FROM_9B54AEE8 = """
+LAMINARMQ_LONG=1 ci/test --test it releases::
 old=$(ci/drills/build-release)
 OLD_BIN=$old ci/drills/run upgrade journal
 OLD_BIN=$old ci/security/run adoption
@@ -233,7 +234,7 @@ _LONG = [
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),
-    waits("upgrade-9b54aee8", FROM_9B54AEE8, "tools", "console", "release-9b54aee8", weight=2),
+    waits("upgrade-9b54aee8", FROM_9B54AEE8, "tools", "console", "test-programs", "release-9b54aee8", weight=2),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     for_hours(Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs"))),
     computes("fuzz", FUZZ),

@@ -99,7 +99,7 @@ fn invalid_start_options_give_one_line_with_advice() {
         ("127.0.0.1:0", "/proc/laminarmq", "--data-dir"),
         ("192.0.2.1:9092", "data", "--listen"),
     ];
-    if std::env::var_os("LAMINARMQ_LONG").is_some() {
+    if laminarmq_testkit::is_long() {
         // The broker tries for 30 seconds to resolve its name. Because of the empty label, no name server is asked.
         cases.push(("no.such..host.invalid:9092", "data", "--listen"));
     }

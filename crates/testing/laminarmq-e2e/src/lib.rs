@@ -15,11 +15,7 @@ pub mod load;
 pub mod record;
 pub mod trace;
 
-/// Whether the long form of the tests is enabled: `LAMINARMQ_LONG` is set, and neither empty nor 0.
-#[must_use]
-pub fn is_long() -> bool {
-    std::env::var("LAMINARMQ_LONG").is_ok_and(|value| !value.is_empty() && value != "0")
-}
+pub use laminarmq_testkit::is_long;
 
 /// The seed of a random test: `$LAMINARMQ_SEED`, or a new one from the clock. It is printed, so that a
 /// failure can be replayed.

@@ -34,3 +34,9 @@ pub use small_disk::SmallDisk;
 pub use tempdir::TestDir;
 pub use wait::{Deadline, Stopwatch, TimedOut, eventually, pause};
 pub use wire::{FRAME_BYTES_MAX, Wire};
+
+/// Whether the long form of the tests is enabled: `LAMINARMQ_LONG` is set, and neither empty nor 0.
+#[must_use]
+pub fn is_long() -> bool {
+    std::env::var("LAMINARMQ_LONG").is_ok_and(|value| !value.is_empty() && value != "0")
+}

@@ -15,11 +15,18 @@ use std::thread;
 
 use laminarmq_testkit::cluster::TestCluster;
 use laminarmq_testkit::commands::{laminarmq, ok};
-use laminarmq_testkit::{BrokerBuilder, BrokerProcess, TestDir, unpack_release};
+use laminarmq_testkit::{BrokerBuilder, BrokerProcess, TestDir, is_long, unpack_release};
 
 use checks::Cluster;
 use manifest::Manifest;
 
+/// The short form opens only the first one of each release.
+const FIXTURES: [&str; 4] = [
+    "node-killed",
+    "node-stopped",
+    "cluster-killed",
+    "cluster-stopped",
+];
 const WAIT_SECONDS: u64 = 60;
 /// The level to which a start raises older data.
 const MIGRATED_LEVEL: u64 = 25;
@@ -119,16 +126,13 @@ fn backup_restores(release: &str, name: &str) {
 /// The fixtures run at the same time, because clusters mostly wait for their elections.
 fn opens(release: &str) {
     thread::scope(|scope| {
-        for kind in ["node", "cluster"] {
-            for end in ["stopped", "killed"] {
-                let name = format!("{kind}-{end}");
-                let thread = thread::Builder::new().name(format!("{release}/{name}"));
-                let spawned = thread.spawn_scoped(scope, move || {
-                    backup_restores(release, &name);
-                    directories_open(release, &name);
-                });
-                spawned.expect("a thread");
-            }
+        for name in &FIXTURES[..if is_long() { FIXTURES.len() } else { 1 }] {
+            let thread = thread::Builder::new().name(format!("{release}/{name}"));
+            let spawned = thread.spawn_scoped(scope, move || {
+                backup_restores(release, name);
+                directories_open(release, name);
+            });
+            spawned.expect("a thread");
         }
     });
 }
