@@ -13,7 +13,7 @@ use crate::queues::{
     Progress, QueueLimits, QueueRetention, Request, Scope, Stale, Stall, Waiter,
 };
 use crate::test_cluster::{LONG, TestCluster};
-use crate::tests::{ONE, QUORUM};
+use crate::tests::{ONE, QUORUM, Test};
 use crate::*;
 use laminarmq::MemEnv;
 use laminarmq_kafka::batch::{
@@ -118,18 +118,19 @@ impl Queue {
         self.cluster.appended().remove(0).1
     }
 
-    /// `None`: there is no answer yet.
-    fn try_ask(&mut self, request: Request) -> Option<Result<Answer<MemEnv>, ShardError>> {
+    fn input_of(&self, request: Request) -> Input<Test> {
         let request = QueueRequest {
             group: Arc::clone(&self.group),
             policy: self.policy,
             now: self.now,
             request,
         };
-        self.cluster.input(
-            self.node,
-            Input::Queue(ONE, Box::new(QueueInput::Request(request, 0))),
-        );
+        Input::Queue(ONE, Box::new(QueueInput::Request(request, 0)))
+    }
+
+    /// `None`: there is no answer yet.
+    fn try_ask(&mut self, request: Request) -> Option<Result<Answer<MemEnv>, ShardError>> {
+        self.cluster.input(self.node, self.input_of(request));
         self.cluster.queue_answers.pop()
     }
 

@@ -9,6 +9,7 @@ use laminarmq_replica::queues::{Grace, Job, Stage};
 use laminarmq_replica::{FetchError, FetchPlan, Offset, Replica};
 use laminarmq_types::queues::limits::LEASE_MAX;
 use laminarmq_types::queues::{Kind, OnFailure, Order, Run};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Where the count of deliveries stops if there is no limit.
@@ -145,7 +146,11 @@ impl Dispatcher {
         if failed.last().is_none_or(|last| *last < self.next_failed) {
             self.next_failed = Offset(0);
         }
-        let selection = self.select(failed.range(self.next_failed..).copied(), amount, replica)?;
+        // A job that has failed in this step would get a letter without its detail. Its failure starts another move.
+        let awaits_detail = BTreeSet::from_iter(self.details.iter().map(|(offset, _)| *offset));
+        let candidates = failed.range(self.next_failed..).copied();
+        let candidates = candidates.filter(|offset| !awaits_detail.contains(offset));
+        let selection = self.select(candidates, amount, replica)?;
         self.next_failed = selection
             .offsets
             .last()

@@ -111,6 +111,32 @@ fn waiting_job_names_the_earlier_one_of_its_key_and_counts_those_ahead() {
 }
 
 #[test]
+fn job_is_not_listed_as_failed_before_its_detail_has_an_entry() {
+    let mut queue = Queue::with(Policy::QUEUE, 1);
+    assert_eq!(queue.take(LEASE, 1), [0]);
+    let rejection = Acknowledgement {
+        holder: Holder(1),
+        offsets: Offset(0)..Offset(1),
+        outcome: Outcome::Reject,
+        reason: None,
+        detail: Some("a trace".into()),
+    };
+    let list = || Request::List(Listing::Failed, amount(1));
+    let requests = [
+        Request::Acknowledge(vec![rejection], Atomicity::Each),
+        list(),
+    ];
+    let inputs = requests.map(|request| queue.input_of(request));
+    (queue.cluster).input(queue.node, Input::Several(inputs.into()));
+    let early = queue.cluster.queue_answers.pop().unwrap().unwrap();
+    let have_details = [early, queue.ask(list())].map(|answer| match answer {
+        Answer::Jobs(jobs) => Vec::from_iter(jobs.runs.iter().map(|run| run.detail.is_some())),
+        _ => panic!("no jobs"),
+    });
+    assert_eq!(have_details, [vec![], vec![true]]);
+}
+
+#[test]
 fn details_of_many_failures_outlast_the_leader() {
     const JOBS: u64 = 300;
     let mut queue = Queue::with(Policy::QUEUE, JOBS.try_into().unwrap());
