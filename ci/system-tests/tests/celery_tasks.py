@@ -6,7 +6,7 @@ import signal
 import time
 from pathlib import Path
 
-from celery import Celery, signals
+from celery import Celery
 
 app = Celery()
 app.conf.update(json.loads(os.environ["TASKS_SETTINGS"]))
@@ -48,13 +48,6 @@ def block(word):
     note(word)
     while not (directory / "go").exists():
         time.sleep(0.01)
-    # The shutdown gets time to reach the pool.
-    time.sleep(0.1)
-
-
-@signals.worker_shutting_down.connect
-def on_shutdown(**_):
-    (directory / "stopping").touch()
 
 
 # The transport is imported last, after the tasks have taken Celery's defaults.

@@ -3,6 +3,8 @@
 import contextlib
 import http.server
 import json
+import os
+import signal
 import subprocess
 import sys
 import threading
@@ -35,11 +37,12 @@ def running(worker):
 
 @contextlib.contextmanager
 def python(*arguments, **options):
-    with subprocess.Popen([sys.executable, *arguments], cwd=Path(__file__).parent, **options) as process:
+    with subprocess.Popen([sys.executable, *arguments], cwd=Path(__file__).parent, process_group=0, **options) as process:
         try:
             yield process
         finally:
-            process.kill()
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
 
 
 class Relay(http.server.ThreadingHTTPServer):

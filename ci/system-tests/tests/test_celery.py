@@ -1,6 +1,5 @@
 """Celery with the transport for laminarmq."""
 
-import contextlib
 import json
 import os
 import re
@@ -40,16 +39,10 @@ class Site:
     def noted(self, *notes):
         eventually(f"the notes {notes}", lambda: sorted(self.notes()) == sorted(notes))
 
-    @contextlib.contextmanager
     def worker(self, pool="prefork", **settings):
         variables = os.environ | {"TASKS_SETTINGS": json.dumps(self.settings | settings), "TASKS_DIRECTORY": str(self.directory)}
         arguments = ["-m", "celery", "-A", "celery_tasks", "worker", "--pool", pool, "--concurrency", "1"]
-        with python(*arguments, env=variables, process_group=0) as process:
-            try:
-                yield process
-            finally:
-                with contextlib.suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)
+        return python(*arguments, env=variables)
 
 
 @pytest.fixture
@@ -76,22 +69,24 @@ def test_tasks_retries_chains_groups_and_failures(site, pool):
     assert len(site.node.read(f"topics/{site.queue.name}/records", offset="start")) == 9
 
 
-@pytest.mark.parametrize("pool", ["prefork", pytest.param("threads", marks=slow), pytest.param("solo", marks=slow)])
+@pytest.mark.parametrize("pool", ["prefork", *(pytest.param(pool, marks=slow) for pool in ("threads", "solo", "gevent"))])
 def test_prefetched_tasks_keep_their_leases_and_go_back(site, pool):
     Queue.create([site.node], site.queue.name, lease=1)
     # As many as the worker prefetches, so that it cannot receive one again after a stall of the machine.
     for word in "abcd":
-        site.send("block", word)
+        site.send("block", word, expires=3600)
+    # The consumer of gevent already waits for a place in the pool with the second task.
+    kept = "ab" if pool == "gevent" else "a"
     with Relay(site.node) as relay, site.worker(pool, broker_url=relay.url.replace("http", "laminarmq")) as worker:
         site.noted("a")
         eventually("three extensions", lambda: relay.requests.count(f"/v1/{site.queue.path}/outcomes") >= 3)
         site.queue.reaches(held=4)
         worker.terminate()
-        eventually("the shutdown", lambda: (site.directory / "stopping").exists())
+        site.queue.reaches(held=len(kept), ready=4 - len(kept))
         (site.directory / "go").touch()
         assert worker.wait(60) == 0
-    # A pool may start further tasks before the shutdown has reached it.
-    unstarted = 4 - len(site.notes())
+    assert site.notes() == list(kept)
+    unstarted = 4 - len(kept)
     site.queue.reaches(ready=unstarted)
     assert [job["deliveries"] for job in site.queue.take(unstarted)] == [1] * unstarted
 
@@ -226,7 +221,10 @@ def test_what_cannot_work_fails_clearly(site, caplog):
         ({"CELERY_BROKER_URL": "memory://"}, False),
     ],
 )
-def test_safe_defaults_yield_to_explicit_settings(settings, is_late):
+def test_safe_defaults_yield_to_explicit_settings(settings, is_late, monkeypatch):
+    # The signal below sets it.
+    monkeypatch.setattr(laminarmq_celery.Transport, "is_in_worker", False)
+
     def nothing():
         pass
 
@@ -247,6 +245,24 @@ def test_a_send_moves_on_to_the_next_node(site, separator):
         site.app.conf.broker_url = f"laminarmq://127.0.0.1:{dead.getsockname()[1]}{separator}{site.node.http}"
         site.send("note")
     site.queue.reaches(ready=1)
+
+
+def test_ensure_connection_needs_a_node(site):
+    site.app.connection().ensure_connection(max_retries=0).release()
+    with reserved_port() as dead, site.app.connection(f"laminarmq://127.0.0.1:{dead.getsockname()[1]}") as connection:
+        with pytest.raises(OperationalError, match="cannot connect at 127.0.0.1"):
+            connection.ensure_connection(max_retries=0)
+
+
+@slow
+def test_a_chain_outlasts_an_outage_at_the_first_send_of_its_worker(site):
+    chain(site.app.signature("note", ["a"]), site.app.signature("note", ["b"])).delay()
+    # More than the attempts of Celery's own policy.
+    faults = iter([503] * 6)
+    with Relay(site.node, lambda path: next(faults, None) if path == "/v1/session" or "/jobs" in path else None) as relay:
+        with site.worker(broker_url=relay.url.replace("http", "laminarmq")):
+            site.noted("a", "a b")
+    assert "/v1/session" not in relay.requests
 
 
 @slow
@@ -275,5 +291,8 @@ def test_a_user_without_the_right_to_create_works_over_tls(tmp_path):
             site.send("note", queue="other")
         with site.worker("solo"):
             site.noted("a")
-        with site.worker("solo", broker_url=f"laminarmqs://shop:wrong@{node.http}") as worker:
+        wrong = f"laminarmqs://shop:wrong@{node.http}"
+        with pytest.raises(OperationalError, match="401"):
+            site.app.connection(wrong).ensure_connection()
+        with site.worker("solo", broker_url=wrong) as worker:
             assert worker.wait(60) != 0

@@ -1,6 +1,8 @@
 """Dramatiq with the broker for laminarmq."""
 
 import contextlib
+import os
+import subprocess
 import threading
 
 import dramatiq
@@ -8,7 +10,7 @@ import pytest
 from brokers import eventually
 from dramatiq.middleware import Pipelines, Retries
 from laminarmq_dramatiq import LaminarmqBroker
-from python_workers import Relay, letter
+from python_workers import Relay, letter, python
 from queues import Queue
 
 
@@ -118,3 +120,19 @@ def test_a_paused_worker_resumes_and_rejects_other_jobs(node, queue):
         note.broker.join(queue.name, timeout=60_000)
     assert sorted(runs) == ["a", "b"]
     assert "DecodeError" in letter(queue)["detail"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("status", [401, 403])
+def test_the_command_fails_if_its_login_or_a_right_is_wrong(node, tmp_path, status):
+    (tmp_path / "actors.py").write_text(
+        "import dramatiq, laminarmq_dramatiq\n"
+        "dramatiq.set_broker(laminarmq_dramatiq.LaminarmqBroker())\n"
+        "for name in 'ab':\n"
+        "    dramatiq.actor(print, actor_name=name, queue_name=name)\n"
+    )
+    with Relay(node, lambda path: status) as relay:
+        arguments = ["-m", "dramatiq", "actors", "--path", tmp_path, "--processes", "2"]
+        with python(*arguments, env=os.environ | {"LAMINARMQ_URL": relay.url}, stderr=subprocess.PIPE, text=True) as command:
+            log = command.communicate(timeout=60)[1]
+    assert command.returncode == 1 and f"({status})" in log and "Killing" not in log

@@ -1,5 +1,6 @@
 """A job as a message of kombu. The value of the job is kombu's usual envelope, in JSON."""
 
+import threading
 import traceback
 from datetime import UTC, datetime
 from typing import Any, override
@@ -12,6 +13,8 @@ from laminarmq_worker._leases import Outcome, failure
 
 class Message(virtual.Message):
     has_started = False
+    claim: threading.Lock | None = None
+    """Never released. Only a message whose task takes it before the start has one."""
     outcome: str | None = None
     """`release` or `reject`, in place of the acknowledgement that Celery also gives to a task that has not succeeded."""
     failure: tuple[str, str] | None = None
@@ -34,6 +37,9 @@ class Message(virtual.Message):
         except Exception as error:
             self.fail(repr(error), traceback.format_exc())
             raise
+
+    def take_claim(self) -> bool:
+        return self.claim is not None and self.claim.acquire(blocking=False)
 
     def fail(self, reason: str, trace: str = "", outcome: str | None = "reject") -> None:
         """The first outcome counts, because a task that Celery cancels also fails."""

@@ -12,6 +12,7 @@ from celery.worker.request import Request
 from kombu.utils.imports import symbol_by_name
 from laminarmq_worker._leases import log
 
+from ._shutdown import Returnable
 from ._transport import Transport
 
 # With these, a task is finished at the broker only after it has run.
@@ -23,6 +24,7 @@ def prepare_worker(sender: WorkController, **_: object) -> None:
     with app.connection_for_read() as connection:
         if not isinstance(connection.transport, Transport):
             return
+    Transport.is_in_worker = True
     tasks = list(app.tasks.values())
     for option in SAFE_DEFAULTS:
         if not app.conf.value_set_for(f"task_{option}"):
@@ -48,13 +50,8 @@ def _sets_itself(task: Any, option: str) -> bool:
     return False
 
 
-class _Reporting(Request):
+class _Reporting(Returnable):
     """Notes on the message what its acknowledgement does not say."""
-
-    @override
-    def on_accepted(self, pid: Any, time_accepted: float) -> None:
-        self.message.has_started = True
-        super().on_accepted(pid, time_accepted)
 
     @override
     def cancel(self, *args: Any, **kwargs: Any) -> None:

@@ -8,13 +8,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, override
 
+from amqp.exceptions import RecoverableConnectionError
 from amqp.protocol import queue_declare_ok_t
 from kombu import Connection
 from kombu.asynchronous import Hub
 from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 from kombu.utils import json
-from laminarmq_worker import Client, Error, _queues
+from laminarmq_worker import Client, Error, UnavailableError, _queues
 from laminarmq_worker._leases import ACCEPT, RETURN, Outcome, failure_of, log
 from laminarmq_worker._receiver import Receiver
 
@@ -157,6 +158,14 @@ class Channel(virtual.Channel):
         if self._receiver and self._unacknowledged.pop(message.job.receipt, None):
             self._receiver.finish(message.job, outcome)
 
+    def return_unstarted(self) -> None:
+        """Also ends the polls. Any thread may call it."""
+        if self._receiver:
+            self._receiver.stop()
+        for message in list(self._unacknowledged.values()):
+            if message.take_claim():
+                self._finish(message, RETURN)
+
     @override
     def close(self) -> None:
         if self._receiver:
@@ -172,6 +181,7 @@ class Transport(virtual.Transport):
     can_parse_url = True
     driver_type = driver_name = "laminarmq"
     implements = virtual.Transport.implements.extend(asynchronous=True)
+    is_in_worker = False
 
     def __init__(self, client: Connection, **kwargs: object) -> None:
         super().__init__(client, **kwargs)
@@ -184,6 +194,20 @@ class Transport(virtual.Transport):
     @functools.cached_property
     def http(self) -> Client:
         return _client(self.client)
+
+    @override
+    def establish_connection(self) -> Any:
+        """Health checks rely on this request, and kombu repeats it by its own settings.
+
+        A worker makes none: by default, its send of a retry or of the rest of a chain would then fail within a second.
+        """
+        with _as_operational_error():
+            try:
+                if not self.is_in_worker:
+                    self.http._nodes.check_connection()
+            except UnavailableError as error:
+                raise RecoverableConnectionError(str(error)) from error
+        return super().establish_connection()
 
     @override
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:

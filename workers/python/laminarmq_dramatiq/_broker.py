@@ -11,6 +11,7 @@ from laminarmq_worker import Client, ConfigurationError, UnavailableError, _queu
 from laminarmq_worker._nodes import pauses
 
 from ._consumer import Delivery, QueueConsumer
+from ._process import ExitOnError
 
 
 class LaminarmqBroker(Broker):
@@ -24,6 +25,14 @@ class LaminarmqBroker(Broker):
         self.client = client or Client(url)
         self._thread = threading.local()
         super().__init__(middleware)
+        self._exit = ExitOnError()
+        self.add_middleware(self._exit)
+
+    @override
+    def close(self) -> None:
+        """The last call of a worker process, which exits with a failure if this raises an error."""
+        if self._exit.error:
+            raise self._exit.error
 
     @override
     def declare_queue(self, queue_name: str) -> None:
@@ -35,7 +44,7 @@ class LaminarmqBroker(Broker):
 
     @override
     def consume(self, queue_name: str, prefetch: int = 1, timeout: int = 30_000) -> Consumer:
-        return QueueConsumer(self.client, queue_name, prefetch, timeout / 1000)
+        return QueueConsumer(self.client, queue_name, prefetch, timeout / 1000, self._exit.on_error)
 
     @override
     def enqueue(self, message: Message[Any], *, delay: int | None = None) -> Message[Any]:

@@ -1,10 +1,10 @@
 """Hands the jobs of a queue to a worker of Dramatiq, and reports their outcomes."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, override
 
 from dramatiq import Consumer, Message, MessageProxy
-from laminarmq_worker import Client, Job, _queues
+from laminarmq_worker import Client, Error, Job, _queues
 from laminarmq_worker._leases import ACCEPT, RETURN, Outcome, failure, failure_of, log
 from laminarmq_worker._receiver import Receiver
 
@@ -23,8 +23,8 @@ class Delivery(MessageProxy):
 
 
 class QueueConsumer(Consumer):
-    def __init__(self, client: Client, queue: str, prefetch: int, timeout: float) -> None:
-        self._timeout = timeout
+    def __init__(self, client: Client, queue: str, prefetch: int, timeout: float, on_error: Callable[[Error], None]) -> None:
+        self._timeout, self._on_error = timeout, on_error
         self._receiver = Receiver(
             client._nodes, on_missing=lambda: _queues.create_missing(client, [queue]), is_for_framework=True
         )
@@ -32,7 +32,12 @@ class QueueConsumer(Consumer):
 
     @override
     def __next__(self) -> MessageProxy | None:
-        if not (job := self._receiver.take(self._timeout)):
+        try:
+            job = self._receiver.take(self._timeout)
+        except Error as error:
+            self._on_error(error)
+            raise
+        if not job:
             return None
         try:
             # Dramatiq finds the consumer of a message by this name.

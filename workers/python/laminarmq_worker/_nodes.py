@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import SplitResult, quote
 
 from ._errors import BrokerError, Error, UnavailableError
-from ._pool import Pool, Request, Response
+from ._pool import CONNECT_SECONDS, Pool, Request, Response
 from ._settings import Login
 
 # A node waits 10 s for a leader before it responds with an error.
@@ -64,6 +64,15 @@ class Nodes:
                     error.args = (f"{error}. The request {effect}; check the URL and the cluster",)
                     raise
             time.sleep(pause)
+
+    def check_connection(self) -> None:
+        """Tries each node once, with a request that needs a valid login but no right."""
+        request = Request("connect", "session", method="GET")
+        for _ in self._urls[1:]:
+            with suppress(UnavailableError):
+                self.attempt(request, CONNECT_SECONDS)
+                return
+        self.attempt(request, CONNECT_SECONDS)
 
     def attempt(self, request: Request, seconds: float) -> dict[str, Any]:
         index, headers = self._current, self._headers
