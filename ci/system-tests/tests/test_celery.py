@@ -75,20 +75,33 @@ def test_prefetched_tasks_keep_their_leases_and_go_back(site, pool):
     # As many as the worker prefetches, so that it cannot receive one again after a stall of the machine.
     for word in "abcd":
         site.send("block", word, expires=3600)
-    # The consumer of gevent already waits for a place in the pool with the second task.
-    kept = "ab" if pool == "gevent" else "a"
     with Relay(site.node) as relay, site.worker(pool, broker_url=relay.url.replace("http", "laminarmq")) as worker:
         site.noted("a")
         eventually("three extensions", lambda: relay.requests.count(f"/v1/{site.queue.path}/outcomes") >= 3)
         site.queue.reaches(held=4)
         worker.terminate()
-        site.queue.reaches(held=len(kept), ready=4 - len(kept))
+        site.queue.reaches(held=1, ready=3)
         (site.directory / "go").touch()
         assert worker.wait(60) == 0
-    assert site.notes() == list(kept)
-    unstarted = 4 - len(kept)
-    site.queue.reaches(ready=unstarted)
-    assert [job["deliveries"] for job in site.queue.take(unstarted)] == [1] * unstarted
+    assert site.notes() == ["a"]
+    site.queue.reaches(ready=3)
+    assert [job["deliveries"] for job in site.queue.take(3)] == [1] * 3
+
+
+@slow
+@pytest.mark.parametrize("pool", ["prefork", "threads"])
+def test_a_soft_shutdown_returns_prefetched_tasks_and_keeps_a_success(site, pool):
+    for word in "abcd":
+        site.send("block", word)
+    with site.worker(pool, worker_soft_shutdown_timeout=10) as worker:
+        site.noted("a")
+        site.queue.reaches(held=4)
+        worker.send_signal(signal.SIGQUIT)
+        site.queue.reaches(held=1, ready=3)
+        (site.directory / "go").touch()
+        worker.wait(60)
+    assert site.notes() == ["a"]
+    site.queue.reaches(ready=3)
 
 
 @slow
@@ -110,13 +123,16 @@ def test_a_killed_worker_loses_no_task(site):
 
 
 @slow
-def test_a_cold_shutdown_of_gevent_loses_no_task(site):
+@pytest.mark.parametrize("pool", ["prefork", "gevent"])
+def test_a_cold_shutdown_loses_no_task(site, pool):
     site.send("block", "a")
-    with site.worker("gevent") as worker:
+    site.send("block", "b")
+    with site.worker(pool) as worker:
         site.noted("a")
+        site.queue.reaches(held=2)
         worker.send_signal(signal.SIGQUIT)
         worker.wait(60)
-    site.queue.reaches(ready=1)
+    site.queue.reaches(ready=2)
 
 
 @slow
@@ -221,10 +237,7 @@ def test_what_cannot_work_fails_clearly(site, caplog):
         ({"CELERY_BROKER_URL": "memory://"}, False),
     ],
 )
-def test_safe_defaults_yield_to_explicit_settings(settings, is_late, monkeypatch):
-    # The signal below sets it.
-    monkeypatch.setattr(laminarmq_celery.Transport, "is_in_worker", False)
-
+def test_safe_defaults_yield_to_explicit_settings(settings, is_late):
     def nothing():
         pass
 
@@ -255,14 +268,12 @@ def test_ensure_connection_needs_a_node(site):
 
 
 @slow
-def test_a_chain_outlasts_an_outage_at_the_first_send_of_its_worker(site):
-    chain(site.app.signature("note", ["a"]), site.app.signature("note", ["b"])).delay()
-    # More than the attempts of Celery's own policy.
+def test_the_first_send_outlasts_celerys_own_attempts_to_connect(site):
     faults = iter([503] * 6)
-    with Relay(site.node, lambda path: next(faults, None) if path == "/v1/session" or "/jobs" in path else None) as relay:
-        with site.worker(broker_url=relay.url.replace("http", "laminarmq")):
-            site.noted("a", "a b")
-    assert "/v1/session" not in relay.requests
+    with Relay(site.node, lambda path: next(faults, None)) as relay:
+        site.app.conf.broker_url = relay.url.replace("http", "laminarmq")
+        site.send("note")
+    site.queue.reaches(ready=1)
 
 
 @slow

@@ -24,7 +24,6 @@ def prepare_worker(sender: WorkController, **_: object) -> None:
     with app.connection_for_read() as connection:
         if not isinstance(connection.transport, Transport):
             return
-    Transport.is_in_worker = True
     tasks = list(app.tasks.values())
     for option in SAFE_DEFAULTS:
         if not app.conf.value_set_for(f"task_{option}"):
@@ -53,11 +52,15 @@ def _sets_itself(task: Any, option: str) -> bool:
 class _Reporting(Returnable):
     """Notes on the message what its acknowledgement does not say."""
 
+    _is_cancelled = False
+
     @override
-    def cancel(self, *args: Any, **kwargs: Any) -> None:
-        """The pool of gevent reports a task that it has killed as a success."""
-        self.message.fail("Celery has cancelled the task", outcome="release")
-        super().cancel(*args, **kwargs)
+    def cancel(self, pool: Any, *args: Any, **kwargs: Any) -> None:
+        """A pool of greenlets reports a task that it has killed as a success. In other pools, a success is real."""
+        self._is_cancelled = True
+        if pool.is_green:
+            self.message.fail("Celery has cancelled the task", outcome="release")
+        super().cancel(pool, *args, **kwargs)
 
     @override
     def on_timeout(self, soft: bool, timeout: float) -> None:
@@ -71,7 +74,7 @@ class _Reporting(Returnable):
         if isinstance(error, ExceptionWithTraceback):
             error = error.exc
         if not isinstance(error, (Retry, Ignore, *self.task.throws)):
-            self.message.fail(repr(error), exc_info.traceback, _outcome_after(error))
+            self.message.fail(repr(error), exc_info.traceback, "release" if self._is_cancelled else _outcome_after(error))
         super().on_failure(exc_info, send_failed_event, return_ok)
 
 

@@ -8,17 +8,17 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, override
 
-from amqp.exceptions import RecoverableConnectionError
 from amqp.protocol import queue_declare_ok_t
 from kombu import Connection
 from kombu.asynchronous import Hub
 from kombu.exceptions import OperationalError
 from kombu.transport import virtual
 from kombu.utils import json
-from laminarmq_worker import Client, Error, UnavailableError, _queues
+from laminarmq_worker import Client, Error, _queues
 from laminarmq_worker._leases import ACCEPT, RETURN, Outcome, failure_of, log
 from laminarmq_worker._receiver import Receiver
 
+from ._checks import check_connection, is_checking
 from ._message import Message, due_time
 
 # Also for "no limit". The pipe of a transport has space for a byte for each of these jobs.
@@ -33,6 +33,8 @@ class UnsupportedError(Error):
 
 class Channel(virtual.Channel):
     connection: Transport
+    abort: type[BaseException] | None = None
+    """Silently ends a returned task that the pool of this channel's worker is about to start."""
 
     def __init__(self, connection: Transport, **kwargs: object) -> None:
         super().__init__(connection, **kwargs)
@@ -181,7 +183,6 @@ class Transport(virtual.Transport):
     can_parse_url = True
     driver_type = driver_name = "laminarmq"
     implements = virtual.Transport.implements.extend(asynchronous=True)
-    is_in_worker = False
 
     def __init__(self, client: Connection, **kwargs: object) -> None:
         super().__init__(client, **kwargs)
@@ -197,16 +198,8 @@ class Transport(virtual.Transport):
 
     @override
     def establish_connection(self) -> Any:
-        """Health checks rely on this request, and kombu repeats it by its own settings.
-
-        A worker makes none: by default, its send of a retry or of the rest of a chain would then fail within a second.
-        """
-        with _as_operational_error():
-            try:
-                if not self.is_in_worker:
-                    self.http._nodes.check_connection()
-            except UnavailableError as error:
-                raise RecoverableConnectionError(str(error)) from error
+        if is_checking.get():
+            check_connection(self.http)
         return super().establish_connection()
 
     @override
