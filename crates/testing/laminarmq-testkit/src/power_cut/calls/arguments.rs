@@ -48,6 +48,18 @@ impl Machine {
         Ok(self.disk.find_from(*directory, path))
     }
 
+    /// Also follows the names that calls in progress remove.
+    pub(super) fn found_or_vanishing(&self, (directory, path): &(Inode, String)) -> Option<Inode> {
+        let mut parts = path.split('/').filter(|part| !part.is_empty());
+        parts.try_fold(*directory, |at, part| {
+            self.disk.entry(at, part).or_else(|| {
+                let mut names = self.vanishing.values();
+                let (_, inode) = names.find(|((parent, name), _)| *parent == at && name == part)?;
+                Some(*inode)
+            })
+        })
+    }
+
     pub(super) fn existing(&self, path: &(Inode, String)) -> Done<Inode> {
         self.found(path)?.ok_or("the model does not have this path")
     }

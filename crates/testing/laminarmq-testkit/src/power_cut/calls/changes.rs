@@ -118,7 +118,13 @@ impl Machine {
         {
             return Err("a file opened like this is not modelled");
         }
-        match self.found(&path)? {
+        let found = if flags.contains("O_CREAT") {
+            self.found(&path)?
+        } else {
+            self.found_or_vanishing(&path)
+        };
+        self.opening.extend(found.map(|inode| (number, inode)));
+        match found {
             Some(inode) if flags.contains("O_TRUNC") => {
                 if self.disk.length(inode) == Some(0) {
                     return Ok(Mark::Other);
@@ -149,7 +155,8 @@ impl Machine {
             self.descriptors.remove(&new);
             return Ok(Mark::Other);
         };
-        let inode = self.existing(&path)?;
+        let at_entry = self.opening.remove(&number);
+        let inode = self.existing(&path).or_else(|why| at_entry.ok_or(why))?;
         self.descriptors.insert(new, self.open.len());
         self.open.push(Open {
             inode,
@@ -197,8 +204,9 @@ impl Machine {
         let Some(path) = self.path(call, directory, path)? else {
             return Ok(Mark::Other);
         };
-        self.existing(&path)?;
+        let inode = self.existing(&path)?;
         let at = self.name(&path)?;
+        self.vanishing.insert(number, (at.clone(), inode));
         Ok(self.begin_names(number, NameChange::Unlink { at }))
     }
 
@@ -216,8 +224,9 @@ impl Machine {
             (Some(from), Some(to)) => (from, to),
             _ => return Err("a rename into or out of the root directory is not modelled"),
         };
-        self.existing(&from)?;
+        let inode = self.existing(&from)?;
         let (from, to) = (self.name(&from)?, self.name(&to)?);
+        self.vanishing.insert(number, (from.clone(), inode));
         Ok(self.begin_names(number, NameChange::Rename { from, to }))
     }
 

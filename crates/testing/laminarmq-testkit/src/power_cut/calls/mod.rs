@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::path::Path;
 
-use super::disk::{Change, Disk, Extent, Inode};
+use super::disk::{Change, Disk, Entry, Extent, Inode};
 use crate::strace::{Argument, Call, Step, Trace};
 use arguments::{call_path, descriptor, number_of, returned, text_of};
 
@@ -93,6 +93,10 @@ pub(crate) struct Machine {
     open: Vec<Open>,
     /// The syncs in progress, by call, and the changes that they cover.
     syncs: HashMap<usize, (Extent, u64)>,
+    /// The names that calls in progress remove, by call. The disk no longer has them, but another thread may still open them.
+    vanishing: HashMap<usize, (Entry, Inode)>,
+    /// The files that the opens in progress have found, by call.
+    opening: HashMap<usize, Inode>,
     /// Number of calls of earlier programs, which keeps tickets unique.
     calls_before: u64,
     started: bool,
@@ -110,6 +114,8 @@ impl Machine {
             descriptors: HashMap::new(),
             open: Vec::new(),
             syncs: HashMap::new(),
+            vanishing: HashMap::new(),
+            opening: HashMap::new(),
             calls_before: 0,
             started: false,
         }
@@ -121,6 +127,8 @@ impl Machine {
         self.descriptors.clear();
         self.open.clear();
         self.syncs.clear();
+        self.vanishing.clear();
+        self.opening.clear();
         self.started = false;
     }
 
@@ -289,6 +297,7 @@ impl Machine {
                 Ok(Mark::Other)
             }
             _ => {
+                self.vanishing.remove(&number);
                 self.disk.end(self.ticket(number));
                 Ok(Mark::Other)
             }

@@ -6,12 +6,15 @@ fn hex(text: &str) -> String {
     text.bytes().map(|byte| format!("\\x{byte:02x}")).collect()
 }
 
-/// Builds a trace from readable text: `<path>` and "text" stand for their escaped forms.
+/// Builds a trace from readable text: `<path>` and "text" stand for their escaped forms. A line may begin with its
+/// thread.
 fn trace(text: &str) -> Trace {
     let mut escaped = String::new();
     for line in text.trim().lines() {
         let mut rest = line.trim();
-        escaped.push_str("7 ");
+        if !rest.starts_with(|first: char| first.is_ascii_digit()) {
+            escaped.push_str("7 ");
+        }
         while let Some(at) = rest.find(['<', '"']) {
             let (open, close) = match rest.as_bytes()[at] {
                 b'<' => ("<", ">"),
@@ -249,5 +252,25 @@ fn a_call_without_a_model_is_refused_whatever_it_does() {
         "made_up",
     ] {
         refused(&format!("{OPEN}\n{call}(5</r/f>) = 0"), "not modelled");
+    }
+}
+
+#[test]
+fn an_open_that_overlaps_a_rename_or_an_unlink_may_find_the_old_name() {
+    const BEFORE: &str = r#"7 mkdir("/r/d", 0777) = 0
+        7 openat(AT_FDCWD</r>, "/r/d/f", O_RDWR|O_CREAT, 0666) = 5</r/d/f>
+        7 link("/r/d/f", "/r/g") = 0"#;
+    const OPENS: &str = r#"7 openat(AT_FDCWD</r>, "/r/d/f", O_RDWR <unfinished ...>"#;
+    const OPENED: &str = "7 <... openat resumed>) = 6</r/d/f>";
+    const WRITE: &str = r#"7 write(6</r/d/f>, "x", 1) = 1"#;
+    for (name, arguments) in [("rename", r#""/r/d", "/r/e""#), ("unlink", r#""/r/d/f""#)] {
+        let begins = &*format!("8 {name}({arguments} <unfinished ...>");
+        let ends = &*format!("8 <... {name} resumed>) = 0");
+        for overlap in [[begins, OPENS, ends, OPENED], [OPENS, begins, ends, OPENED]] {
+            let text = format!("{BEFORE}\n{}\n{WRITE}", overlap.join("\n"));
+            assert!(seen(&text).contains(&"g=x".to_owned()), "{text}");
+        }
+        let late = [BEFORE, begins, ends, OPENS, OPENED].join("\n");
+        refused(&late, "a file that the model does not have");
     }
 }
