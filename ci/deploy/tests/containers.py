@@ -16,6 +16,8 @@ DATA = "/var/lib/laminarmq"
 IMAGE_VARIABLES = dict(re.findall(r"(LAMINARMQ_\w+)=(\S+)", (PACKAGING / "Containerfile").read_text()))
 # None for a static binary.
 LIBRARIES = re.findall(r"(/\S+) \(", subprocess.run(["ldd", BINARY], capture_output=True, text=True).stdout)
+# Without its cache, the loader misses the libraries of a compiler that is installed outside of /usr/lib.
+LOADER_CACHE = "/etc/ld.so.cache"
 HOST_NUMBERS = itertools.count(2)
 
 
@@ -46,7 +48,8 @@ class Container:
         self.root = directory / self.name
         self.log = directory / f"{self.name}.log"
         self.variables = {"PATH": os.environ["PATH"], "HOME": DATA} | IMAGE_VARIABLES | variables
-        self.mounts = {path: (path, "ro") for path in [*LIBRARIES, "/proc"]} | {"/usr/bin/laminarmq": (BINARY, "ro")} | mounts
+        shared = {path: (path, "ro") for path in [*LIBRARIES, LOADER_CACHE, "/proc"]}
+        self.mounts = shared | {"/usr/bin/laminarmq": (BINARY, "ro")} | mounts
         self.process = None
         self.create_root()
         run("ip", "netns", "add", self.name)
