@@ -131,8 +131,12 @@ fn early_times(
     let Some(job_ms) = job_ms.filter(|job_ms| *job_ms > certain_ms) else {
         return kept;
     };
-    // One range for both would silence the schedule for a day, although no time between them has a job.
-    if kept.is_some_and(|early| job_ms.saturating_sub(early.last_ms) > EarlyTimes::SILENCE_MAX_MS) {
+    // One range for both would silence the schedule, although no time between them has a job. A job before the range is usually on
+    // time: the earliest time is also unknown after each start in a cluster.
+    let is_apart = |early: EarlyTimes| {
+        job_ms < early.first_ms || job_ms.saturating_sub(early.last_ms) > EarlyTimes::SILENCE_MAX_MS
+    };
+    if kept.is_some_and(is_apart) {
         return kept;
     }
     Some(EarlyTimes::with(kept, job_ms))

@@ -234,3 +234,17 @@ fn a_near_and_a_far_jump_do_not_silence_the_times_between_them() {
     runner.at(700 * SECOND);
     assert_eq!(runner.jobs, [600 * SECOND, year, 660 * SECOND]);
 }
+
+#[test]
+fn a_job_at_an_uncertain_time_does_not_silence_the_times_until_an_early_job() {
+    let mut runner = Runner::new(every(HOUR));
+    runner.between(0, 4 * HOUR, 4 * HOUR);
+    runner.at(1);
+    // A node that has not yet heard the other clocks takes 1970 for possible.
+    runner.between(-START, HOUR, HOUR);
+    for hour in 2..=5 {
+        runner.at(hour * HOUR);
+    }
+    let hours = Vec::from_iter(runner.jobs.iter().map(|due| due / HOUR));
+    assert_eq!(hours, [4, 1, 2, 3, 5]);
+}
