@@ -171,7 +171,7 @@ SHORT = [
     computes("clippy", CLIPPY),
     computes("rustdoc", RUSTDOC, "clippy"),
     # The longest step starts first.
-    waits("test", "ci/test --short", "tools", "test-programs", weight=2),
+    for_hours(waits("test", "ci/test --short", "tools", "test-programs", weight=2)),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),

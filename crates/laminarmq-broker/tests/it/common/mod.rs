@@ -26,11 +26,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Long enough for a busy host, and shorter than the longest fetch.
-const DEADLINE: Duration = Duration::from_secs(50);
+/// It only ends a test that hangs. On a slow and busy host, a secured cluster needs more than a minute to start.
+pub(crate) const DEADLINE: Duration = Duration::from_mins(5);
+/// Shorter than the longest fetch, so that a test notices one that nothing wakes.
+const ANSWER_DEADLINE: Duration = Duration::from_secs(50);
 
 pub(crate) async fn in_time<F: Future>(what: &str, future: F) -> F::Output {
-    timeout(DEADLINE, future)
+    within(DEADLINE, what, future).await
+}
+
+async fn within<F: Future>(deadline: Duration, what: &str, future: F) -> F::Output {
+    timeout(deadline, future)
         .await
         .unwrap_or_else(|_| panic!("{what} took too long"))
 }
@@ -97,6 +103,8 @@ pub(crate) async fn fixture_with(change: impl FnOnce(&mut BrokerConfig)) -> Fixt
 
 pub(crate) struct Client {
     pub(crate) stream: Stream,
+    /// How long it waits for an answer.
+    pub(crate) patience: Duration,
     next_id: i32,
 }
 
@@ -110,7 +118,11 @@ impl Client {
 
     pub(crate) fn over(stream: Stream) -> Self {
         stream.socket().set_nodelay(true).unwrap();
-        Self { stream, next_id: 0 }
+        Self {
+            stream,
+            patience: ANSWER_DEADLINE,
+            next_id: 0,
+        }
     }
 
     /// Sends a request, and returns its correlation id.
@@ -140,9 +152,13 @@ impl Client {
     /// Returns the next frame, or `None` if the broker closed the connection.
     pub(crate) async fn receive_frame(&mut self) -> Option<Bytes> {
         let mut length = [0; 4];
-        if in_time("an answer", self.stream.read_exact(&mut length))
-            .await
-            .is_err()
+        if within(
+            self.patience,
+            "an answer",
+            self.stream.read_exact(&mut length),
+        )
+        .await
+        .is_err()
         {
             return None;
         }

@@ -38,7 +38,7 @@ fn start_with_backup(directory: &Path) -> Node {
     let store = directory.join("store");
     fs::create_dir(&store).expect("a directory");
     let url = format!("file://{}", store.display());
-    Node::start(
+    let node = Node::start(
         directory,
         &[
             "--backup",
@@ -48,7 +48,10 @@ fn start_with_backup(directory: &Path) -> Node {
             "--memory",
             "128MiB",
         ],
-    )
+    );
+    // If the first point came later, it would begin a tail for the new topics, and their large records would share its packs.
+    node.run("backup now");
+    node
 }
 
 fn offset_of(node: &Node, group: &str) -> Value {

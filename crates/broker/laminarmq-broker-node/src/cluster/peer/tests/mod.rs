@@ -127,6 +127,8 @@ fn quick() -> PeerLimits {
         backoff_min: Duration::from_millis(2),
         backoff_max: Duration::from_millis(20),
         ping_interval: LONG,
+        // Otherwise a test that is slow loses the lanes that it does not use.
+        idle: 2 * LONG,
         ..PeerLimits::default()
     }
 }
