@@ -281,7 +281,7 @@ async fn next_fetch_continues_a_search_that_reached_its_limit() {
         partition.partition_max_bytes = 1;
     }
     // Each of these fetches computes for seconds without optimization.
-    client.patience = common::DEADLINE;
+    client.patience = DEADLINE;
     let mut shapes = Vec::new();
     for _ in 0..4 {
         let response = client.ask(11, &request).await;
