@@ -2,21 +2,21 @@
 import os
 import shutil
 import subprocess
-import sys
 
 import common
-from testbed import DIRECTORY, ROOT, Failed, eventually
+from testbed import ROOT, Failed, eventually
 
 IS_SHORT = False
 PACKAGES = ["quixstreams==3.28.2", "bytewax==0.21.1", "celery==5.7.0"]
+# The latest release of Bytewax has no build for a newer one.
+PYTHON = "python=3.12"
 WORDS = [b"tea", b"milk", b"tea", b"sugar"] * 25
 
 
 def install():
     """Returns a Python with the products. They need other versions of the client than the scenarios."""
-    python = f"{DIRECTORY}/products/bin/python"
-    if not os.path.exists(python):
-        subprocess.run([sys.executable, "-m", "venv", f"{DIRECTORY}/products"], check=True)
+    prefix = subprocess.check_output([f"{ROOT}/ci/conda", "products", PYTHON, "pip"], text=True).strip()
+    python = f"{prefix}/bin/python"
     subprocess.run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", *PACKAGES], check=True)
     return python
 
