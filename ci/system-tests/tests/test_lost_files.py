@@ -156,7 +156,7 @@ def rows():
         yield pytest.param(kind, harm, is_running, size, id=name, marks=marks)
 
 
-@pytest.mark.parametrize("kind, harm, is_running, size", rows())
+@pytest.mark.parametrize("kind, harm, is_running, size", list(rows()))
 def test_loss_is_repaired_or_named(tmp_path, kind, harm, is_running, size):
     def put_back(reason):
         assert re.search(r"restore|put .* back|empty data directory", reason), reason
@@ -218,7 +218,7 @@ def overwrite(path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("harm, size", itertools.product([overwrite, halve], [1, 3]))
+@pytest.mark.parametrize("harm, size", list(itertools.product([overwrite, halve], [1, 3])))
 def test_segment_that_is_altered_between_appends_is_noticed(tmp_path, harm, size):
     def is_settled():
         discards.append(follow_advice(node, put_back=None))

@@ -216,6 +216,9 @@ def test_a_page_names_the_partition_that_a_transaction_holds_back(node):
 
 @pytest.mark.slow
 def test_with_a_node_down_the_other_partitions_are_read_and_written(tmp_path):
+    def leader_in_metadata(partition):
+        return Producer(kafka_settings(node)).list_topics("single", timeout=60).topics["single"].partitions[partition].leader
+
     with cluster(tmp_path, 3) as [node, _, lost]:
         path = node.create("single", 3, replication_factor=1)
         node.append(path, [{"value": str(number), "partition": number} for number in range(3)])
@@ -224,6 +227,8 @@ def test_with_a_node_down_the_other_partitions_are_read_and_written(tmp_path):
             "the loss",
             lambda: [state["partition"] for state in node.get("topics/single")["partition_states"] if state["leader"] is None],
         )
+        # The description names a node at its first silence. Appends avoid it once its heartbeats are overdue, as Metadata does.
+        eventually("the end of its heartbeats", lambda: leader_in_metadata(missing) == -1)
         queries = [{}, {"order": "oldest"}, {"order": "newest"}]
         assert missing not in [node.call("POST", path, b"new")["partition"] for _ in range(6)]
         pages = [node.get(path, leader_wait=0, **query) for query in queries]
