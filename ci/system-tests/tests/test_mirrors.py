@@ -84,6 +84,26 @@ def test_planned_promotion_keeps_records_offsets_and_schemas_and_has_a_way_back(
     assert write(source, "t", 1, partition=1) == [5]
 
 
+@pytest.mark.slow
+def test_reverse_mirror_follows_a_topic_that_was_copied_again_after_a_forced_promotion(both):
+    first, second, back = both.source, both.target, Pair(both.target, both.source)
+
+    def copy(pair, *flags):
+        write(pair.source, "t", 2)
+        with pair.running(*flags):
+            pair.await_ends("t")
+
+    copy(both)
+    both.promote()
+    copy(back, "--reverse")
+    back.promote("--force")
+    second.run("topic", "delete", "t", "--yes")
+    copy(both)
+    both.promote()
+    copy(back, "--reverse")
+    assert records(first, "t") == records(second, "t") and len(records(first, "t")) == 18
+
+
 def test_source_that_has_changed_stops_its_partitions(both):
     source, data = both.source, both.source.directory / "data"
     names = ["longer", "shorter", "recreated", "deleted", "expired"]

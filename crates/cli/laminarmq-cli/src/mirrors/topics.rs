@@ -242,10 +242,14 @@ impl<'a> Scan<'a> {
             Direction::Forward => None,
         };
         // Of two promoted mirrors of each other, the one with the higher generation has taken over.
-        let generation_of_source = former.as_ref().map_or(0, |former| former.source.generation);
-        if before.is_some_and(|view| {
-            self.is_of_source(view) && view.source.generation > generation_of_source
-        }) {
+        // A topic that was created again counts from the start, and is newer than any mirror of its predecessor.
+        let has_taken_over = |view: &MirrorView| {
+            former.as_ref().is_none_or(|former| {
+                view.source.topic_id == topic.id.0
+                    && view.source.generation > former.source.generation
+            })
+        };
+        if before.is_some_and(|view| self.is_of_source(view) && has_taken_over(view)) {
             return Ok(());
         }
         let target_id = match (self.targets.get(name), &former) {
