@@ -10,7 +10,7 @@
 name: laminarmq
 
 x-node: &node
-  image: laminarmq:0.5.0
+  image: laminarmq:0.6.0
   stop_grace_period: 2m
 
 x-environment: &environment

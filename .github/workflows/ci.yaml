@@ -1,4 +1,4 @@
-# Tests each change. For a tag such as v0.5.0, it also builds the packages, and keeps them as artifacts of the run.
+# Tests each change. For a tag such as v0.6.0, it also builds the packages, and keeps them as artifacts of the run.
 # It publishes nothing, and needs no secrets.
 name: CI
 

@@ -97,7 +97,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: laminarmq}
       containers:
         - name: laminarmq
-          image: laminarmq:0.5.0
+          image: laminarmq:0.6.0
           args: [serve]
           env:
             - name: POD_NAME

@@ -3,7 +3,7 @@
 image:
   # Required: where you have pushed the image of packaging/build, such as registry.example.com/laminarmq.
   repository: ""
-  # Default: the version of the chart. It may end in a digest, as in 0.5.0@sha256:...
+  # Default: the version of the chart. It may end in a digest, as in 0.6.0@sha256:...
   tag: ""
   pullPolicy: IfNotPresent
 # Such as [{name: registry}].
