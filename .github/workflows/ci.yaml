@@ -19,10 +19,6 @@ defaults:
   run:
     shell: bash
 
-env:
-  # The rust-version of Cargo.toml. A newer one has new lints.
-  RUSTUP_TOOLCHAIN: "1.100"
-
 jobs:
   test:
     runs-on: ubuntu-24.04
@@ -31,8 +27,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Install Rust
-        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - name: Install the Rust of rust-toolchain.toml
+        run: rustup toolchain install
       - uses: actions/setup-python@v6
         with: {python-version: "3.15"}
       - uses: actions/setup-go@v6
@@ -67,8 +63,8 @@ jobs:
             echo "::error::the tag $GITHUB_REF_NAME is not the version in Cargo.toml"
             exit 1
           fi
-      - name: Install Rust
-        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: Install the Rust of rust-toolchain.toml
+        run: rustup toolchain install
       - name: Build the packages
         run: |
           # The build reads the commit, and the checkout belongs to a user outside of the container.

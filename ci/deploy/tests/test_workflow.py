@@ -1,5 +1,7 @@
 """The workflow for GitHub, as far as it can be checked without GitHub."""
 
+import tomllib
+
 import pytest
 import yaml
 from tools import PACKAGE, ROOT, Failed, run
@@ -18,7 +20,13 @@ def test_workflow_can_only_read():
 
 
 def test_toolchain_is_that_of_cargo():
-    assert WORKFLOW["env"]["RUSTUP_TOOLCHAIN"] == PACKAGE["rust-version"]
+    channel = tomllib.loads((ROOT / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
+    assert channel.rpartition(".")[0] == PACKAGE["rust-version"]
+
+
+def test_workflows_do_not_override_the_toolchain():
+    for path in PATH.parent.iterdir():
+        assert "RUSTUP_TOOLCHAIN" not in path.read_text(), path
 
 
 def test_tag_must_be_the_version():
