@@ -4,9 +4,11 @@ import contextlib
 import functools
 import subprocess
 
-from brokers import ROOT, eventually, reserved_port
+from brokers import reserved_port
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
+from programs import ROOT
+from waiting import eventually
 
 
 @functools.cache

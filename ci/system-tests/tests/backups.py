@@ -7,7 +7,8 @@ import secrets
 import shutil
 import subprocess
 
-from brokers import BINARY, cluster
+from clusters import cluster
+from programs import BINARY
 
 
 class Backup:
@@ -66,3 +67,10 @@ def use_s3(monkeypatch, port, key="test", secret="testsecret"):
     monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{port}")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", secret)
+
+
+def write_point(node):
+    written = node.call("POST", "backup/points")
+    while not written["point"]:
+        written = node.call("POST", "backup/points", ticket=written["ticket"])
+    return written["point"]

@@ -1,4 +1,4 @@
-"""The launcher of real brokers, and a plain HTTP client for them.
+"""The launcher of a real broker, and a plain HTTP client for it.
 
 Tests get their nodes from `cluster`. A test that starts a `Node` by itself wraps it in `supervised`.
 """
@@ -6,34 +6,20 @@ Tests get their nodes from `cluster`. A test that starts a `Node` by itself wrap
 import base64
 import contextlib
 import http.client
-import itertools
 import json
 import os
 import re
 import socket
 import ssl
 import subprocess
-import time
 from pathlib import Path
 from urllib.parse import urlencode
 
-ROOT = Path(__file__).resolve().parents[3]
-BINARY = os.path.abspath(os.environ["LAMINARMQ_BIN"])
-# The binary of the previous release, for the tests of upgrades. Without it, their nodes are only restarted.
-OLD_BINARY = os.path.abspath(os.environ.get("OLD_BIN", BINARY))
+from programs import BINARY
+from waiting import eventually
+
 ADMIN = ("admin", "the password of admin")
 LINES = {"Content-Type": "application/jsonl"}
-
-
-def eventually(what, probe, seconds=60):
-    deadline = time.monotonic() + seconds
-    # Most conditions hold after a few milliseconds, so the first pauses are short.
-    for pause in itertools.chain([0.005, 0.01, 0.02, 0.02, 0.03], itertools.repeat(0.05)):
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            if result := probe():
-                return result
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(pause)
 
 
 def wait_for_log(node, pattern):
@@ -208,105 +194,6 @@ def supervised(*nodes):
             node.kill()
 
 
-@contextlib.contextmanager
-def cluster(
-    directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None, disks=(), is_awaited=True, tls=False
-):
-    """Yields ready nodes. Unless `is_awaited` is false, the cluster is healthy too.
-
-    `logins` are with passwords, and `tls` adds the cluster's own certificates to them. If the flags ask for certificates
-    instead, `certificate` is that of a super user.
-    `disks` has the options of `small_disk`, or None, for each of the first nodes. Its directory is then such a file system.
-    `prepare` gets the nodes before they start.
-    """
-    nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
-    with contextlib.ExitStack() as stack:
-        for node, options in zip(nodes, disks, strict=False):
-            if options:
-                node.directory = stack.enter_context(small_disk(node.directory, options))
-        if prepare:
-            prepare(nodes)
-        stack.enter_context(supervised(*nodes))
-        members = ",".join(f"{number}@{node.peer}" for number, node in enumerate(nodes, 1))
-        for number, node in enumerate(nodes, 1):
-            node.login = ADMIN if logins else certificate
-            if logins:
-                node.flags += ["--secure"] if tls else ["--security", "sasl_plaintext"]
-                node.flags += ["--admin-password-file", directory / "password"]
-            if tls:
-                node.url, node.ca = f"https://{node.http}", node.directory / "data/security/ca.pem"
-            if size > 1:
-                node.flags += ["--cluster", members, "--node-id", str(number)]
-            if size > 1 and node.login:
-                node.flags += ["--cluster-secret-file", directory / "secret"]
-        if logins:
-            (directory / "password").write_text(ADMIN[1])
-        if size > 1 and nodes[0].login:
-            (directory / "secret").write_text("the nodes of this test share this secret")
-        for node in nodes:
-            node.start()
-        for node in nodes:
-            node.ready()
-        if is_awaited:
-            healthy(nodes)
-        yield nodes
-
-
-@contextlib.contextmanager
-def small_disk(directory, options="size=16m"):
-    directory.mkdir(exist_ok=True)
-    mount = f'mount -t tmpfs -o {options} tmpfs "$0" && echo mounted && exec cat'
-    command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-        assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"
-        yield Path(f"/proc/{holder.pid}/root{directory}")
-
-
-@contextlib.contextmanager
-def mounted(image, directory):
-    directory.mkdir(exist_ok=True)
-    subprocess.run(["mount", "-o", "loop", image, directory], check=True)
-    try:
-        yield directory
-    finally:
-        subprocess.run(["umount", directory], check=True)
-
-
-def fill(disk):
-    """Returns the file that takes the rest of a small disk."""
-    with contextlib.suppress(OSError):
-        (disk / "filler").write_bytes(bytes(16 << 20))
-    return disk / "filler"
-
-
-def healthy(nodes):
-    def is_healthy(node):
-        response = node.send("GET", "/v1/cluster")
-        return response.status == 200 and response.data["healthy"] and response.data["nodes"] == len(nodes)
-
-    eventually("a healthy cluster", lambda: all(map(is_healthy, nodes)))
-
-
-def metadata_leader(nodes, *login):
-    """Returns its id."""
-    quorum = nodes[0].run("kafka-metadata-quorum", *login, "describe", "--status").stdout
-    return int(re.search(r"LeaderId:\s*(\d)", quorum)[1])
-
-
-def known_to_all(nodes, topic):
-    for node in nodes:
-        eventually("the topic", lambda node=node: node.send("GET", f"/v1/topics/{topic}").status == 200)
-
-
-def next_records(events, count):
-    records = (json.loads(event["data"]) for event in events if "data" in event)
-    return [next(records) for _ in range(count)]
-
-
-def values(records):
-    return [record["value"] for record in records]
-
-
 def kafka_settings(node, user=None):
     name, password = user or ADMIN
     login = {
@@ -316,3 +203,7 @@ def kafka_settings(node, user=None):
         "sasl.password": password,
     }
     return {"bootstrap.servers": node.kafka, **(login if node.login else {})}
+
+
+def ask(node, *words):
+    return json.loads(node.run(*words, "--json").stdout)

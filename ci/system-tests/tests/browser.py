@@ -8,12 +8,14 @@ import socket
 import subprocess
 from pathlib import Path
 
-from brokers import ADMIN, eventually, reserved_port
+from brokers import ADMIN, reserved_port
 from playwright.sync_api import expect, sync_playwright
+from waiting import eventually
 
 TOOLS = Path(os.environ["SYSTEM_TESTS_DIR"])
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update"]
 expect.set_options(timeout=30_000)
+MARKUP = '<img src=x onerror="window.ran=1"><script>window.ran=1</script>'
 
 
 class Console:
@@ -141,3 +143,11 @@ def nginx(directory, nodes):
                 yield f"http://127.0.0.1:{address[1]}/mq"
             finally:
                 process.kill()
+
+
+def row_with(console, text):
+    return console.page.get_by_role("row").filter(has_text=text)
+
+
+def press_in_row(console, text, name):
+    row_with(console, text).get_by_role("button", name=name, exact=True).click()

@@ -3,7 +3,7 @@
 import json
 import tomllib
 
-from brokers import ROOT
+from programs import ROOT
 
 
 def table(name):

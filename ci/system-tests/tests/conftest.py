@@ -2,7 +2,8 @@ import os
 import sys
 
 import pytest
-from brokers import ROOT, cluster
+from clusters import cluster
+from programs import ROOT
 from tiered_topics import tiered_node
 
 # The tests, and the processes that they start, import the packages for workers from the source.

@@ -19,10 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from backups import Backup
-from brokers import ADMIN, BINARY, ROOT, Node, cluster, eventually, kafka_settings
+from brokers import ADMIN, Node, kafka_settings
+from clusters import cluster
 from confluent_kafka import Consumer, Producer, TopicPartition, admin
+from programs import BINARY, ROOT
 from queues import Queue
 from registry import Registry, body, record
+from waiting import eventually
 
 WAIT_SECONDS = 90
 YEAR_SECONDS = 365 * 86_400

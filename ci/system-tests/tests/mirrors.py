@@ -6,8 +6,11 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 
-from brokers import BINARY, Node, cluster, eventually, kafka_settings
+from brokers import Node, kafka_settings
+from clusters import cluster
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+from programs import BINARY
+from waiting import eventually
 
 
 @dataclass
@@ -115,3 +118,14 @@ def committed(node, group, topic):
 def register(node, subject, kind):
     headers = {"Content-Type": "application/json"}
     return node.send("POST", f"/subjects/{subject}/versions", {"schema": json.dumps(kind)}, headers).data["id"]
+
+
+@contextlib.contextmanager
+def mirrored(directory, size=1, logins=False):
+    """Yields the clusters, and the nodes of the target. The source has the topics `orders` and `payments`."""
+    with cluster(directory / "source") as [source], cluster(directory / "target", size, logins=logins) as nodes:
+        for topic in ["orders", "payments"]:
+            source.create(topic)
+            write(source, topic, 10)
+        login = ["--no-schemas", "--to-command-config", nodes[0].directory / "data/security/operator.properties"]
+        yield Pair(source, nodes[0], login if logins else []), nodes

@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import functools
 import itertools
 import resource
 import socket
@@ -163,3 +164,8 @@ class SlowLink:
             while data := source.recv(16384):
                 sink.sendall(data)
                 time.sleep(len(data) / self.rate)
+
+
+@functools.cache
+def batch(size):
+    return wire.batch_of(value=b"x" * size)

@@ -11,7 +11,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from brokers import eventually
+from waiting import eventually
 
 
 def letter(queue):

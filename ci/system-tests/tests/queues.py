@@ -2,7 +2,12 @@
 
 from dataclasses import dataclass
 
-from brokers import Node, eventually, known_to_all
+from brokers import Node
+from clusters import known_to_all
+from waiting import eventually
+
+# No test waits so long, and few run at that time.
+YEARLY = {"cron": "30 2 1 7 *", "tz": "Europe/Berlin"}
 
 
 @dataclass
@@ -84,3 +89,19 @@ class Queue:
             return all(leaders) and leaders
 
         return eventually("the leaders", known)
+
+
+def headers_of(job):
+    return {header["key"]: header["value"] for header in job["headers"]}
+
+
+def due_of(job):
+    return int(headers_of(job)["laminarmq-schedule-due"])
+
+
+def set_schedule(queue, name, schedule, **query):
+    return queue.node.call("PUT", f"{queue.path}/schedules/{name}", schedule, **query)
+
+
+def show(queue, name, **query):
+    return queue.node.get(f"{queue.path}/schedules/{name}", **query)

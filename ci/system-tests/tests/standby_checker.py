@@ -9,9 +9,9 @@ import time
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 
-from brokers import eventually
 from confluent_kafka import TopicPartition
 from mirrors import consumer, records
+from waiting import eventually
 
 TOPIC, QUEUE, LETTERS = "events", "mails", "dlq.mails"
 PARTITIONS = 2

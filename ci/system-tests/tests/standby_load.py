@@ -5,11 +5,13 @@ import copy
 import itertools
 import random
 
-from brokers import eventually, kafka_settings, known_to_all
+from brokers import kafka_settings
+from clusters import known_to_all
 from confluent_kafka import Producer, TopicPartition
 from mirrors import consumer
 from queues import Queue
 from standby_checker import CLERK, FINISHED, LETTERS, LONG_DELAY, PARTITIONS, QUEUE, TOPIC, note_job, place_of, shown_job
+from waiting import eventually
 
 SHOP = ("shop", "the password of shop")
 DELIVERIES_MAX = 3

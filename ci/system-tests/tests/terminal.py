@@ -6,7 +6,8 @@ import pty
 import subprocess
 from collections.abc import Callable
 
-from brokers import BINARY, Node
+from brokers import Node
+from programs import BINARY
 
 QUESTION = "Type yes to continue"
 

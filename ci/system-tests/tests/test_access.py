@@ -3,7 +3,9 @@
 import json
 
 import pytest
-from brokers import cluster, eventually, known_to_all, next_records, values
+from clusters import cluster, known_to_all
+from records import next_records, values
+from waiting import eventually
 
 
 def is_on(node):

@@ -10,8 +10,11 @@ import mirrors
 import pytest
 import tiered_topics
 from backups import Backup
-from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, known_to_all, values
+from clusters import cluster, healthy, known_to_all
+from programs import BINARY, OLD_BINARY
 from queues import Queue
+from records import values
+from waiting import eventually
 
 DAY_SECONDS = 86_400
 # These records fill more than one segment.

@@ -1,7 +1,9 @@
 """Topics, groups, nodes and health."""
 
-from brokers import eventually, known_to_all, values
+from clusters import known_to_all
 from confluent_kafka import Consumer
+from records import values
+from waiting import eventually
 
 
 def test_topics_are_listed_in_pages_with_their_sizes(trio):

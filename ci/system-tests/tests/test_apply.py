@@ -7,7 +7,8 @@ import tomllib
 
 import jsonschema
 import pytest
-from brokers import Node, cluster, supervised, wait_for_log
+from brokers import Node, supervised, wait_for_log
+from clusters import cluster
 from declarations import ORDER, PASSWORD, apply, export, titles, toml, write
 from marks import slow
 

@@ -8,9 +8,12 @@ import subprocess
 
 import pytest
 from apache_kafka import Kafka
-from brokers import BINARY, Node, cluster, eventually, kafka_settings, metadata_leader
+from brokers import Node, kafka_settings
+from clusters import cluster, metadata_leader
 from confluent_kafka.admin import AdminClient, NewTopic
 from declarations import PASSWORD, apply, export, titles, toml, write
+from programs import BINARY
+from waiting import eventually
 
 
 @pytest.fixture(autouse=True)

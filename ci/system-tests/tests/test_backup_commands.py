@@ -6,9 +6,12 @@ import threading
 
 import pytest
 from backups import Backup, use_s3
-from brokers import ADMIN, BINARY, cluster, eventually, healthy, kafka_settings, known_to_all
+from brokers import ADMIN, kafka_settings
 from browser import console_of
+from clusters import cluster, healthy, known_to_all
 from faulty_s3 import error, faulty_s3
+from programs import BINARY
+from waiting import eventually
 
 SUSPENDED = {"expiry.suspended": "true"}
 

@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from backups import Backup, use_s3
-from brokers import cluster
+from clusters import cluster
 from faulty_s3 import error, faulty_s3
 
 TOKEN = "a+token/with=signs"

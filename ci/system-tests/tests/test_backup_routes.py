@@ -5,9 +5,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backups import Backup, use_s3
-from brokers import ADMIN, cluster, eventually, known_to_all, metadata_leader, values
+from backups import Backup, use_s3, write_point
+from brokers import ADMIN
+from clusters import cluster, known_to_all, metadata_leader
 from faulty_s3 import LOSE_RESPONSE, error, faulty_s3
+from records import values
+from rights import user_with
+from waiting import eventually
 
 
 @pytest.fixture(scope="module")
@@ -24,13 +28,6 @@ def store(monkeypatch):
         yield server
 
 
-def write_point(node):
-    written = node.call("POST", "backup/points")
-    while not written["point"]:
-        written = node.call("POST", "backup/points", ticket=written["ticket"])
-    return written["point"]
-
-
 def restored(node, topic):
     return eventually("the restore", lambda: (restore := node.get(f"restores/{topic}"))["restored"] and restore)
 
@@ -43,13 +40,6 @@ def all_points(node, limit):
         assert 0 < len(page["points"]) <= limit
         points += page["points"]
     return points
-
-
-def user_with(node, name, *rights):
-    node.call("PUT", f"users/{name}", {"password": "secret"})
-    for operation, kind, resource in rights:
-        node.call("POST", "acls", {"principal": f"User:{name}", "operation": operation, "resource_type": kind, "name": resource})
-    return name, "secret"
 
 
 def test_without_a_backup_the_routes_say_how_to_get_one(node):

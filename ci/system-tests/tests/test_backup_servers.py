@@ -7,7 +7,10 @@ from pathlib import Path
 
 import pytest
 from backups import Backup, restored, use_s3
-from brokers import BINARY, cluster, eventually, known_to_all, values
+from clusters import cluster, known_to_all
+from programs import BINARY
+from records import values
+from waiting import eventually
 
 sys.path.append(str(Path(__file__).parents[3] / "bench/scripts"))
 from object_stores import minio_with_object_lock, seaweedfs, seaweedfs_with_versioning  # noqa: E402

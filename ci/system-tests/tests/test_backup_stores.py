@@ -10,8 +10,13 @@ from pathlib import Path
 
 import pytest
 from backups import Backup, restored, use_s3
-from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, healthy, small_disk, supervised, values, wait_for_log
+from brokers import Node, supervised, wait_for_log
+from clusters import cluster, healthy
+from disks import small_disk
 from faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
+from programs import BINARY, OLD_BINARY
+from records import values
+from waiting import eventually
 
 
 @pytest.fixture

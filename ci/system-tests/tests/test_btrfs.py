@@ -9,7 +9,11 @@ from pathlib import Path
 
 import pytest
 import wire
-from brokers import BINARY, Node, eventually, healthy, mounted, supervised
+from brokers import Node, supervised
+from clusters import healthy
+from disks import fill_blocks, mounted
+from programs import BINARY
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -38,16 +42,6 @@ def running(node: Node, image: Path) -> Iterator[Path]:
         yield disk
 
 
-def fill(disk: Path) -> None:
-    """Takes all free blocks, including those that the file system frees only with its next commit."""
-    with open(disk / "filler", "ab", buffering=0) as file:
-        for size in [8 << 20, 64 << 10, 4096, 4096]:
-            with contextlib.suppress(OSError):
-                while True:
-                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
-            subprocess.run(["sync", "--file-system", disk], check=True)
-
-
 def write_through_the_journal(node: Node) -> list[bytes]:
     """Returns the values that each partition has. The last ones replace the zeros that the first syncs have caused."""
     node.create("t", partitions=PARTITIONS)
@@ -73,14 +67,14 @@ def test_shutdown_needs_no_space_for_the_journal(tmp_path: Path, image: Path) ->
     node = Node(tmp_path / "node")
     with running(node, image) as disk:
         values = write_through_the_journal(node)
-        fill(disk)
+        fill_blocks(disk)
         eventually("a full disk", lambda: "full_disk" in str(node.get("cluster")["problems"]))
         assert all(wire.Connection(node, None).produce_to_all("t", PARTITIONS, wire.batch_of(value=b"rejected")))
         # The node has returned the blocks of its zeros by now.
-        fill(disk)
+        fill_blocks(disk)
         node.restart()
         assert_stored(node, values)
-        fill(disk)
+        fill_blocks(disk)
         node.run("topic", "delete", "t")
 
 
@@ -94,7 +88,7 @@ def test_disk_that_fills_under_load_stops_no_node_and_loses_no_record(tmp_path: 
         values = write_through_the_journal(node)
         connection = wire.Connection(node, None)
         load = pool.submit(write_until_rejected)
-        fill(disk)
+        fill_blocks(disk)
         load.result()
         eventually("a full disk", lambda: "full_disk" in str(node.get("cluster")["problems"]))
         node.kill()
@@ -117,7 +111,7 @@ def test_start_after_a_crash_takes_only_a_part_of_the_reserve(tmp_path: Path, im
             size = reserve.stat().st_size
             file.truncate(0)
             os.posix_fallocate(file.fileno(), 0, size)
-        fill(disk)
+        fill_blocks(disk)
         assert_stored(node.start().ready(), values)
         node.run("topic", "trim", "t", "--to", "end")
         assert reserve.stat().st_size >= size // 4

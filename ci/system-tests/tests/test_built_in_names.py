@@ -4,9 +4,11 @@ import time
 from pathlib import Path
 
 import pytest
-from brokers import Node, cluster, eventually, supervised, wait_for_log
+from brokers import Node, supervised, wait_for_log
+from clusters import cluster
 from confluent_kafka import KafkaError, Producer
 from credentials import Certificate, Provider, key_set, oauth_flags
+from waiting import eventually
 
 
 def kafka_error(node: Node, token: str) -> str:

@@ -10,14 +10,16 @@ from urllib.parse import quote
 
 import laminarmq_celery
 import pytest
-from brokers import ADMIN, cluster, eventually, reserved_port
+from brokers import ADMIN, reserved_port
 from celery import Celery, chain, group, signals
+from clusters import cluster
 from credentials import Certificate
 from kombu import Exchange
 from kombu import Queue as CeleryQueue
 from kombu.exceptions import OperationalError
 from python_workers import Relay, letter, lines, python
 from queues import Queue
+from waiting import eventually
 
 slow = pytest.mark.slow
 

@@ -7,8 +7,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from brokers import Node, cluster, eventually
+from brokers import Node
+from clusters import cluster
 from credentials import DAY, Certificate
+from waiting import eventually
 
 
 def in_days(days: int) -> float:

@@ -8,28 +8,17 @@ from types import SimpleNamespace
 
 import pytest
 from backups import Backup, recover, restored
-from brokers import BINARY, cluster, eventually, kafka_settings, small_disk, values
+from brokers import ask, kafka_settings
+from clusters import cluster
 from confluent_kafka import Producer
+from disks import small_disk
 from marks import slow
+from programs import BINARY
+from records import commit, committed, values, write
+from waiting import eventually
 
 ORDERS = "topics/orders/records"
 IMPORTED_ID = 500_000_000
-
-
-def ask(node, *words):
-    return json.loads(node.run(*words, "--json").stdout)
-
-
-def write(node, path, *texts):
-    return [it["offset"] for it in node.append(path, [{"value": text} for text in texts])]
-
-
-def commit(node, group, topic, offset):
-    node.call("POST", f"groups/{group}/offsets", {"offsets": [{"topic": topic, "partition": 0, "offset": offset}]})
-
-
-def committed(node, group):
-    return node.get(f"groups/{group}/offsets")["offsets"][0]["offset"]
 
 
 def register(node, name, **more):

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from brokers import ROOT
 from changes import AVRO, JSON, PROTOBUF, TABLES, table
 from google.protobuf.unknown_fields import UnknownFieldSet
+from programs import ROOT
 from protos import message_class
 from registry import Registry
 

@@ -7,10 +7,13 @@ import select
 import subprocess
 
 import pytest
-from brokers import BINARY, LINES, eventually, kafka_settings, values
+from brokers import LINES, kafka_settings
 from confluent_kafka import Producer
+from programs import BINARY
 from queues import Queue
+from records import values
 from registry import Registry, record
+from waiting import eventually
 
 
 @contextlib.contextmanager

@@ -3,7 +3,10 @@
 from pathlib import Path
 
 import pytest
-from brokers import BINARY, OLD_BINARY, Node, eventually, healthy, supervised, wait_for_log
+from brokers import Node, supervised, wait_for_log
+from clusters import healthy
+from programs import BINARY, OLD_BINARY
+from waiting import eventually
 
 MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 

@@ -5,15 +5,16 @@ import re
 from urllib.parse import quote
 
 import pytest
-from brokers import cluster, eventually, kafka_settings, known_to_all
-from browser import console_of, log_in
+from brokers import kafka_settings
+from browser import MARKUP, console_of, log_in
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import expect
 from registry import Registry, record
+from waiting import eventually
 
 pytestmark = pytest.mark.long
-MARKUP = '<img src=x onerror="window.ran=1"><script>window.ran=1</script>'
 
 
 def topics_and_records(console, nodes):

@@ -5,12 +5,15 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from backups import Backup
-from brokers import cluster, eventually, kafka_settings, known_to_all, values
+from backups import Backup, write_point
+from brokers import kafka_settings
 from browser import console_of, log_in
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
-from test_backup_routes import user_with, write_point
+from records import values
+from rights import user_with
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 ORDERS = "topics/orders/records"

@@ -5,11 +5,12 @@ import re
 import time
 
 import pytest
-from brokers import eventually, values
 from browser import console_of, lose_next_response
 from playwright.sync_api import expect
 from queues import Queue
+from records import values
 from registry import Registry, record
+from waiting import eventually
 
 MAIL = record(("to", "string"))
 

@@ -3,12 +3,15 @@
 import re
 
 import pytest
-from brokers import cluster, eventually, kafka_settings, known_to_all
+from brokers import kafka_settings
 from browser import console_of, log_in
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
+from monitoring import sampled
 from playwright.sync_api import expect
 from queues import Queue
-from test_history import commit, sampled
+from records import commit
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 START = 1_800_000_000_000

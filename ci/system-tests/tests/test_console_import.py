@@ -6,9 +6,11 @@ import json
 import random
 
 import pytest
-from brokers import cluster, eventually, known_to_all, values
 from browser import console_of, log_in, lose_next_response, nginx
+from clusters import cluster, known_to_all
 from playwright.sync_api import expect
+from records import values
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -1,13 +1,14 @@
 """The list of topics, and buttons that a user may not use."""
 
 import pytest
-from brokers import cluster, eventually, healthy
 from browser import console_of, log_in
+from clusters import cluster, healthy
 from playwright.sync_api import expect
 from registry import Registry
-from test_permissions import SHOP, grant
-from test_topic_lists import create_fragile_topics
+from rights import SHOP, grant
+from scenes import create_fragile_topics
 from tiered_topics import partly_evicted, write
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

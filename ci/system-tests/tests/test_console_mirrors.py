@@ -1,10 +1,10 @@
 """The pages of mirrors, on the default node and on three nodes with logins."""
 
 import pytest
-from brokers import eventually
 from browser import console_of, log_in
+from mirrors import mirrored
 from playwright.sync_api import expect
-from test_mirror_routes import mirrored
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -3,11 +3,11 @@
 import re
 
 import pytest
-from brokers import cluster, eventually
-from browser import console_of, log_in
+from browser import MARKUP, console_of, log_in, press_in_row, row_with
+from clusters import cluster
 from playwright.sync_api import expect
 from queues import Queue
-from test_console import MARKUP
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -54,14 +54,6 @@ def test_a_queue_from_its_creation_to_its_deletion(tmp_path):
         console.check("delete")
         console.submit("Delete queue")
         console.sees("There are no queues yet")
-
-
-def row_with(console, text):
-    return console.page.get_by_role("row").filter(has_text=text)
-
-
-def press_in_row(console, text, name):
-    row_with(console, text).get_by_role("button", name=name, exact=True).click()
 
 
 def find(console, text):

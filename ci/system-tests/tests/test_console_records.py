@@ -5,10 +5,12 @@ import time
 from datetime import UTC, datetime
 
 import pytest
-from brokers import cluster, eventually, known_to_all, values
 from browser import console_of, log_in
+from clusters import cluster, known_to_all
 from playwright.sync_api import expect
+from records import values
 from registry import Registry, record
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 COMPACTED = {"cleanup.policy": "compact"}

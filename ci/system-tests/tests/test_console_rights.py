@@ -1,10 +1,10 @@
 """What the console shows to users with few rights, and what it forgets at a logout."""
 
 import pytest
-from brokers import cluster
 from browser import console_of, log_in
+from clusters import cluster
 from playwright.sync_api import expect
-from test_backup_routes import user_with
+from rights import user_with
 
 pytestmark = pytest.mark.long
 

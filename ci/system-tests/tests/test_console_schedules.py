@@ -3,13 +3,11 @@
 import re
 
 import pytest
-from brokers import cluster, eventually
-from browser import console_of
+from browser import MARKUP, console_of, press_in_row
+from clusters import cluster
 from playwright.sync_api import expect
-from queues import Queue
-from test_console import MARKUP
-from test_console_queues import press_in_row
-from test_queue_schedules import YEARLY, set_schedule, show
+from queues import YEARLY, Queue, set_schedule, show
+from waiting import eventually
 
 
 def add_schedule(console, **fields):

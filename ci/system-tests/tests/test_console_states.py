@@ -5,12 +5,13 @@ import re
 import signal
 
 import pytest
-from brokers import cluster, eventually
 from browser import console_of
+from clusters import cluster
 from credentials import Provider, key_set, oauth_flags
 from playwright.sync_api import expect
 from queues import Queue
 from registry import Registry, record
+from waiting import eventually
 
 HEALTHY = re.compile("^Healthy$")
 

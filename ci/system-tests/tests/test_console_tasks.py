@@ -10,11 +10,14 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from brokers import ADMIN, cluster, eventually, kafka_settings, known_to_all, values
+from brokers import ADMIN, kafka_settings
 from browser import Console, console_of, log_in, lose_next_response, nginx
+from clusters import cluster, known_to_all
 from confluent_kafka import Producer
 from playwright.sync_api import expect
+from records import values
 from registry import Registry, record
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 ORDERS = "topics/orders/records"

@@ -1,7 +1,7 @@
 """Metadata, rules, aliases and the other settings of subjects, as Confluent's clients expect them."""
 
 import pytest
-from brokers import cluster
+from clusters import cluster
 from registry import Registry, body, record, reference
 
 

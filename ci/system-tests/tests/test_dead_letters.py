@@ -2,9 +2,11 @@
 
 import random
 
-from brokers import eventually, kafka_settings, values
+from brokers import kafka_settings
 from confluent_kafka import AcknowledgeType, ShareConsumer
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def test_a_letter_is_stored_whatever_its_destination_allows_producers(node):

@@ -1,7 +1,10 @@
 """A longer default retention reaches the topics that took theirs from the default, and no shorter one does."""
 
 import pytest
-from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, known_to_all, wait_for_log
+from brokers import Node, wait_for_log
+from clusters import cluster, known_to_all
+from programs import BINARY, OLD_BINARY
+from waiting import eventually
 
 DAY_MS = 86_400_000
 UNFINALIZED = ["--finalize-upgrade-delay", "none"]

@@ -11,15 +11,16 @@ from dataclasses import dataclass
 
 import pytest
 from backups import Backup, restored
-from brokers import Node, cluster, eventually, known_to_all
+from brokers import Node
 from browser import console_of
+from clusters import cluster, known_to_all
 from playwright.sync_api import expect
 from queues import Queue
+from scenes import HOUR_MS, corrupt_records, weekend_passes
 from terminal import QUESTION, on_terminal
-from test_health import corrupt_records
-from test_time_and_power import HOUR_MS, weekend_passes
 from tiered_topics import ENABLE, create_evicted_topic, now_ms
 from tiered_topics import RECORDS as EVICTED
+from waiting import eventually
 
 NAME = "ledger"
 TOPIC, QUEUE, CONFIGS = f"topics/{NAME}", f"queues/{NAME}", f"topics/{NAME}/configs"

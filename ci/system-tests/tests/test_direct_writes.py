@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 import wire
-from brokers import Node, eventually, healthy, mounted, supervised
-from test_btrfs import fill
-from test_full_disks import make_image
+from brokers import Node, supervised
+from clusters import healthy
+from disks import fill_blocks, make_image, mounted
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -95,7 +96,7 @@ class Writer:
 
 def test_kill_and_full_disk_lose_no_acknowledged_record(tmp_path: Path, disk: Path) -> None:
     def fill_disk() -> None:
-        fill(disk)
+        fill_blocks(disk)
         eventually("a full disk", lambda: "full_disk" in str(node.get("cluster")["problems"]))
 
     node = Node(tmp_path / "node", ["--direct-writes", "always"])

@@ -7,7 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from brokers import ADMIN, ROOT, cluster
+from brokers import ADMIN
+from clusters import cluster
+from programs import ROOT
 
 # Ends the commands that follow new records.
 FOLLOW_SECONDS, CURL_TIMED_OUT = 1, 28

@@ -7,11 +7,11 @@ import threading
 
 import dramatiq
 import pytest
-from brokers import eventually
 from dramatiq.middleware import Pipelines, Retries
 from laminarmq_dramatiq import LaminarmqBroker
 from python_workers import Relay, letter, python
 from queues import Queue
+from waiting import eventually
 
 
 @pytest.fixture(autouse=True)

@@ -11,8 +11,12 @@ import subprocess
 
 import pytest
 from backups import Backup
-from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, healthy, known_to_all, supervised, values
+from brokers import Node, supervised
+from clusters import cluster, healthy, known_to_all
+from programs import BINARY, OLD_BINARY
 from queues import Queue
+from records import values
+from waiting import eventually
 
 DAY_SECONDS = 86_400
 PARTITIONS = 12

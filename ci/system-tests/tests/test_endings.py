@@ -8,10 +8,12 @@ from dataclasses import dataclass
 import pytest
 import ways
 import wire
-from brokers import ROOT, cluster, eventually, known_to_all
+from clusters import cluster, known_to_all
 from credentials import Certificate, Provider, key_set, oauth_flags
 from marks import slow
+from programs import ROOT
 from registry import Registry
+from waiting import eventually
 
 # Seconds until a login expires. If the machine needs longer to begin all ways, the test starts again with the next one.
 LIFETIMES = (3, 8, 20)

@@ -8,8 +8,11 @@ from pathlib import Path
 
 import pytest
 from backups import Backup, recover
-from brokers import BINARY, Node, cluster, eventually
+from brokers import Node
+from clusters import cluster
 from marks import slow
+from programs import BINARY
+from waiting import eventually
 
 RECORD = "card-number-4711"
 OTHER_USER = 65534

@@ -11,10 +11,13 @@ import time
 
 import pytest
 import wire
-from brokers import Node, cluster, eventually, healthy, kafka_settings, mounted, small_disk, supervised
-from brokers import fill as fill_disk
+from brokers import Node, kafka_settings, supervised
+from clusters import cluster, healthy
 from confluent_kafka import Producer
+from disks import fill as fill_disk
+from disks import make_image, mounted, small_disk
 from marks import slow
+from waiting import eventually
 
 RECORDS = "topics/t/records"
 DAY_MS = 86_400_000
@@ -26,14 +29,6 @@ REMEDIES = {
     "age": ["topic", "alter-config", "t", "-c", "retention=1d"],
     "delete": ["topic", "delete", "ballast"],
 }
-
-
-def make_image(image, system, size=64 << 20):
-    with open(image, "wb") as file:
-        file.truncate(size)
-    # Without these variables, mkfs.xfs makes no file system below 300 MB.
-    variables = {**os.environ, "TEST_DIR": "1", "TEST_DEV": "1", "QA_CHECK_FS": "1"}
-    subprocess.run([f"mkfs.{system}", "-q", image], check=True, env=variables)
 
 
 def write(node, number, age_ms=0, path=RECORDS):

@@ -4,7 +4,7 @@ import re
 import threading
 
 import pytest
-from brokers import cluster, known_to_all
+from clusters import cluster, known_to_all
 from confluent_kafka import Producer
 from mirrors import ends
 from neighbours import SlowLink

@@ -13,11 +13,16 @@ import time
 import neighbours
 import pytest
 from backups import Backup
-from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk, wait_for_log
+from brokers import kafka_settings, wait_for_log
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from disks import fill, small_disk
 from links import relay_links
 from marks import long, slow
+from programs import BINARY
+from scenes import corrupt, corrupt_records
 from tiered_topics import ENABLE, create_evicted_topic
+from waiting import eventually
 
 SMALL = ["--memory", "128MiB"]
 WATCHER = ("watcher", "the password of watcher")
@@ -39,15 +44,6 @@ def transaction(node, topic, timeout_ms=60_000):
     producer.produce(topic, b"open", partition=0)
     assert producer.flush(60) == 0
     return producer
-
-
-def corrupt(node, topic, text):
-    """Flips a bit in the first entry with this text."""
-    node.process.terminate()
-    node.process.wait()
-    for path in node.directory.glob(f"data/topics/{topic}-*/*.log"):
-        path.write_bytes(path.read_bytes().replace(text, text.title(), 1))
-    node.start().ready()
 
 
 def topic_on_last_node(nodes):
@@ -151,17 +147,6 @@ def many_schemas(directory):
             schema = {"type": "record", "name": f"R{number}", "doc": "d" * 12_000, "fields": []}
             if node.send("POST", f"/subjects/s{number}/versions", {"schema": json.dumps(schema)}).status != 200:
                 break
-        yield node
-
-
-@contextlib.contextmanager
-def corrupt_records(directory):
-    with cluster(directory) as [node]:
-        path = node.create("t")
-        for value in ["damaged", "intact"]:
-            node.append(path, [{"value": value}])
-        corrupt(node, "t", b"damaged")
-        node.send("GET", f"/v1/{path}")
         yield node
 
 

@@ -3,31 +3,18 @@
 from contextlib import closing
 
 import pytest
-from brokers import cluster, eventually, kafka_settings, known_to_all
+from brokers import kafka_settings
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
+from monitoring import sampled, samples
 from queues import Queue
-
-
-def commit(node, group, topic, *offsets):
-    rows = [{"topic": topic, "partition": number, "offset": offset} for number, offset in enumerate(offsets)]
-    node.call("POST", f"groups/{group}/offsets", {"offsets": rows})
+from records import commit
+from waiting import eventually
 
 
 def pages(node, path, field, **query):
     page = node.get(path, **query)
     return page[field] + (pages(node, path, field, **query | {"after": page["next"]}) if page["next"] else [])
-
-
-def samples(node, subject):
-    return node.get(f"{subject}/history")["samples"]
-
-
-def sampled(node, subject, **values):
-    """Waits for a sample with these values."""
-    return eventually(
-        f"{values} in the history of {subject}",
-        lambda: next((sample for sample in samples(node, subject) if values.items() <= sample.items()), None),
-    )
 
 
 def test_groups_are_sorted_by_lag_across_pages_and_nodes(trio):

@@ -6,7 +6,9 @@ import http.client
 import json
 
 import pytest
-from brokers import LINES, cluster, values
+from brokers import LINES
+from clusters import cluster
+from records import values
 
 PREVIEW = "topics/people/preview"
 TITLED = "Customers in May,\r\nid,name\r\n1,Zoë\r\n2,Omar\r\n"

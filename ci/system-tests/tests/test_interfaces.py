@@ -8,7 +8,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
-from brokers import ADMIN, cluster, eventually
+from brokers import ADMIN
+from clusters import cluster
+from waiting import eventually
 
 REJECTED = "rejected"
 

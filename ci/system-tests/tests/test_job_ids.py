@@ -4,8 +4,10 @@ import json
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, values
+from clusters import cluster
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def command(queue, verb, *words, **options):

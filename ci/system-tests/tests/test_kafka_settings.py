@@ -6,9 +6,13 @@ import socket
 import subprocess
 
 import pytest
-from brokers import BINARY, Node, eventually, healthy, kafka_settings, known_to_all, supervised, values
+from brokers import Node, kafka_settings, supervised
+from clusters import healthy, known_to_all
 from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AdminClient
+from programs import BINARY
+from records import values
+from waiting import eventually
 
 SECRET = "hunter2"
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"

@@ -10,7 +10,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import cluster, eventually, healthy, known_to_all
+from clusters import cluster, healthy, known_to_all
+from waiting import eventually
 
 KILLS, WRITERS = 30, 4
 LOST_CONNECTION = (OSError, http.client.HTTPException)

@@ -3,8 +3,10 @@
 import contextlib
 import json
 
-from brokers import cluster, eventually, kafka_settings, known_to_all
+from brokers import kafka_settings
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, TopicPartition
+from waiting import eventually
 
 
 def unread(nodes, group):

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 import wire
-from brokers import cluster, eventually
+from clusters import cluster
 from queues import Queue
+from waiting import eventually
 
 MEMORY = 128 << 20
 PROGRAM_BYTES = 24 << 20

@@ -6,7 +6,9 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import LINES, cluster, eventually
+from brokers import LINES
+from clusters import cluster
+from waiting import eventually
 
 MEMORY = 256 << 20
 

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 import wire
-from brokers import cluster
+from clusters import cluster
 
 REQUESTS = 300
 

@@ -9,9 +9,11 @@ import time
 from pathlib import Path
 
 import pytest
-from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
+from brokers import kafka_settings
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, Producer, TopicPartition
 from marks import slow
+from waiting import eventually
 
 SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json"]
 PARTITION = "topics/t-0"

@@ -12,10 +12,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from apache_kafka import Kafka, java
 from backups import Backup
-from brokers import ADMIN, ROOT, Node, cluster, eventually, healthy, kafka_settings, supervised
+from brokers import ADMIN, Node, kafka_settings, supervised
+from clusters import cluster, healthy
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 from mirrors import Pair, commit, committed, consumer, records, register, write
+from programs import ROOT
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

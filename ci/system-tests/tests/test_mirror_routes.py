@@ -1,21 +1,8 @@
 """The routes of mirrors."""
 
-import contextlib
-
-from brokers import cluster, eventually
-from mirrors import Pair, write
-from test_permissions import SHOP, grant
-
-
-@contextlib.contextmanager
-def mirrored(directory, size=1, logins=False):
-    """Yields the clusters, and the nodes of the target. The source has the topics `orders` and `payments`."""
-    with cluster(directory / "source") as [source], cluster(directory / "target", size, logins=logins) as nodes:
-        for topic in ["orders", "payments"]:
-            source.create(topic)
-            write(source, topic, 10)
-        login = ["--no-schemas", "--to-command-config", nodes[0].directory / "data/security/operator.properties"]
-        yield Pair(source, nodes[0], login if logins else []), nodes
+from mirrors import mirrored
+from rights import SHOP, grant
+from waiting import eventually
 
 
 def test_mirrors_are_listed_under_the_acls_of_the_command(tmp_path):

@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from brokers import Node, eventually
+from brokers import Node
 from mirrors import Pair, commit, committed, pair, write
+from waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -5,10 +5,13 @@ import json
 import struct
 
 import pytest
-from brokers import ADMIN, eventually, healthy, kafka_settings, values
+from brokers import ADMIN, kafka_settings
+from clusters import healthy
 from confluent_kafka import KafkaError, Producer, ShareConsumer
 from mirrors import Pair, commit, committed, consumer, pair, records, write
 from queues import Queue
+from records import values
+from waiting import eventually
 from wire import Connection, batch_of, string
 
 END_TXN = 26

@@ -7,10 +7,13 @@ import shutil
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, fill, healthy, kafka_settings, small_disk
+from brokers import kafka_settings
+from clusters import cluster, healthy
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from disks import fill, small_disk
 from mirrors import Pair, commit, committed, consumer, ends, pair, records, register, write
+from waiting import eventually
 
 
 @pytest.fixture

@@ -10,9 +10,11 @@ from pathlib import Path
 import neighbours
 import pytest
 import wire
-from brokers import cluster, eventually, known_to_all
+from clusters import cluster, known_to_all
 from confluent_kafka.admin import AdminClient, NewTopic
-from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd
+from monitoring import metric
+from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd, batch
+from waiting import eventually
 
 # Small records exceed the allowance of a connection.
 SIZES = {"small": 30_000, "large": 2_900_000}
@@ -23,21 +25,10 @@ SPARE_CONNECTIONS = 24
 PROGRAM_BYTES = 30 << 20
 
 
-@functools.cache
-def batch(size):
-    return wire.batch_of(value=b"x" * size)
-
-
 def store(node, topic, size, total):
     producer = wire.Connection(node, None)
     for _ in range(max(1, total // size)):
         assert producer.produce(topic, batch(size)) == 0
-
-
-def metric(node, name):
-    """The sum of the samples that begin with this text."""
-    page = node.send("GET", "/metrics").body.decode()
-    return sum(map(float, re.findall(rf"^{re.escape(name)}\S* (\S+)$", page, re.MULTILINE)))
 
 
 def producers(node, size, count, sends=FAST, topic="theirs", missing=0):

@@ -5,8 +5,10 @@ import shutil
 import subprocess
 
 import pytest
-from brokers import ADMIN, ROOT, cluster, reserved_port
+from brokers import ADMIN, reserved_port
+from clusters import cluster
 from credentials import Certificate, Provider, key_set, oauth_flags
+from programs import ROOT
 from queues import Queue
 
 PACKAGE = ROOT / "workers/node"

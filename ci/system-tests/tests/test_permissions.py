@@ -1,9 +1,10 @@
 """The operations that a caller may perform."""
 
 import pytest
-from brokers import ADMIN, cluster
+from brokers import ADMIN
+from clusters import cluster
+from rights import SHOP, grant
 
-SHOP = ("shop", "secret")
 ALL = {"read", "write", "create", "delete", "delete_records", "alter", "describe", "describe_configs", "alter_configs"}
 
 
@@ -12,11 +13,6 @@ def allowed(node, login, *resources):
     body = {"resources": [dict(zip(["resource_type", "name"], text.split(":"), strict=False)) for text in resources]}
     response = node.call("POST", "session/permissions", body, login=login)
     return [set(resource["operations"]) for resource in response["resources"]]
-
-
-def grant(node, operation, resource_type, name=None, user="shop", **more):
-    acl = {"principal": f"User:{user}", "operation": operation, "resource_type": resource_type, "name": name}
-    node.call("POST", "acls", acl | more)
 
 
 def test_everything_is_allowed_without_logins(node):

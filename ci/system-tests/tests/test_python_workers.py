@@ -12,11 +12,14 @@ from queue import SimpleQueue
 from urllib.parse import parse_qs, quote, urlsplit
 
 import pytest
-from brokers import ADMIN, cluster, eventually, reserved_port, values
+from brokers import ADMIN, reserved_port
+from clusters import cluster
 from credentials import Certificate
 from laminarmq_worker import BrokerError, Client, ConfigurationError, Postpone, Reject, TlsError, UnavailableError, Worker
 from python_workers import Relay, letter, python, running
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 @pytest.fixture(autouse=True)

@@ -4,8 +4,10 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import cluster, eventually, values
+from clusters import cluster
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def test_workers_on_all_nodes_get_each_job_once(trio):

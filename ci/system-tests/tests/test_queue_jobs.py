@@ -7,10 +7,14 @@ import subprocess
 import zlib
 
 import pytest
-from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, kafka_settings, values
+from brokers import kafka_settings
+from clusters import cluster, healthy
 from confluent_kafka import KafkaError, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, ConfigResource
+from programs import BINARY, OLD_BINARY
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def produce(queue, jobs, **settings):

@@ -2,9 +2,8 @@
 
 import re
 
-from brokers import eventually
-from queues import Queue
-from test_queue_schedules import YEARLY, due_of, set_schedule
+from queues import YEARLY, Queue, due_of, set_schedule
+from waiting import eventually
 
 
 def sample(queue, name):

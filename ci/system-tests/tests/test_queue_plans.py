@@ -1,7 +1,7 @@
 """Purges and deletions of queues remove no more than they have shown, and added partitions leave the limits as they are."""
 
-from brokers import values
 from queues import Queue
+from records import values
 from terminal import on_terminal
 
 OUTDATED = (409, "plan_outdated")

@@ -4,8 +4,10 @@ import json
 from collections import Counter
 
 import pytest
-from brokers import cluster, eventually, values
+from clusters import cluster
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def receive(node, queues, **query):

@@ -1,9 +1,11 @@
 """Which finished jobs a queue deletes while a disk is nearly full."""
 
 import pytest
-from brokers import Node, cluster, eventually
+from brokers import Node
+from clusters import cluster
 from marks import slow
 from queues import Queue
+from waiting import eventually
 
 # A queue is always short of space on so small a disk.
 DISK = "size=48m"

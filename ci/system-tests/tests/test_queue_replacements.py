@@ -4,8 +4,9 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import wire
-from brokers import eventually, values
 from queues import Queue
+from records import values
+from waiting import eventually
 
 REJECTED = (422, "invalid_request")
 REPLACED = (409, "job_replaced")

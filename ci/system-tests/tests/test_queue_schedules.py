@@ -4,29 +4,13 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from brokers import ADMIN, cluster, eventually
+from brokers import ADMIN
+from clusters import cluster
 from declarations import apply, titles, write
-from queues import Queue
+from queues import YEARLY, Queue, due_of, headers_of, set_schedule, show
+from waiting import eventually
 
-# No test waits so long, and few run at that time.
-YEARLY = {"cron": "30 2 1 7 *", "tz": "Europe/Berlin"}
 AUTHOR = ("author", "its password")
-
-
-def set_schedule(queue, name, schedule, **query):
-    return queue.node.call("PUT", f"{queue.path}/schedules/{name}", schedule, **query)
-
-
-def show(queue, name, **query):
-    return queue.node.get(f"{queue.path}/schedules/{name}", **query)
-
-
-def headers_of(job):
-    return {header["key"]: header["value"] for header in job["headers"]}
-
-
-def due_of(job):
-    return int(headers_of(job)["laminarmq-schedule-due"])
 
 
 def test_a_schedule_is_set_paused_run_and_deleted(node):

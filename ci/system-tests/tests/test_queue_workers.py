@@ -5,9 +5,12 @@ import socket
 from contextlib import ExitStack, closing
 
 import pytest
-from brokers import Node, cluster, eventually, kafka_settings, values
+from brokers import Node, kafka_settings
+from clusters import cluster
 from confluent_kafka import AcknowledgeType, KafkaError, Message, Producer, ShareConsumer
 from queues import Queue
+from records import values
+from waiting import eventually
 
 
 def send_compressed(queue: Queue, jobs: list[bytes]) -> list[KafkaError]:

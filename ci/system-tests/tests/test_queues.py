@@ -6,9 +6,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import cluster, eventually, fill, kafka_settings, small_disk, values
+from brokers import kafka_settings
+from clusters import cluster
 from confluent_kafka import Producer
+from disks import fill, small_disk
 from queues import Queue
+from records import values
+from waiting import eventually
 
 STALE = (409, "stale_receipt")
 INVALID = (422, "invalid_request")

@@ -6,8 +6,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import LINES, known_to_all, next_records, values
+from brokers import LINES
+from clusters import known_to_all
 from confluent_kafka import Consumer, Producer, TopicPartition
+from records import next_records, values
 
 # Recent, so that no check of the retention deletes the records.
 FIRST_MS = int(time.time() - 3600) * 1000

@@ -5,10 +5,11 @@ import json
 import socket
 
 import pytest
-from brokers import cluster, eventually
 from changes import closed, enum, message, of, opened
+from clusters import cluster
 from protos import descriptors
 from registry import Registry, body, record, reference
+from waiting import eventually
 
 A, B = ("a", "int"), ("b", "string", {"default": ""})
 

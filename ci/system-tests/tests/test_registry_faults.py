@@ -11,8 +11,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Node, cluster, eventually, fill, healthy, small_disk, supervised
+from brokers import Node, supervised
+from clusters import cluster, healthy
+from disks import fill, small_disk
 from registry import Registry, body, record
+from waiting import eventually
 
 LOG = "topics/__laminarmq_schemas"
 KILLS, CLIENTS, SUBJECTS = 10, 20, 5

@@ -4,19 +4,12 @@ import contextlib
 import json
 
 import pytest
-from brokers import (
-    BINARY,
-    OLD_BINARY,
-    Node,
-    cluster,
-    eventually,
-    healthy,
-    known_to_all,
-    small_disk,
-    supervised,
-    values,
-    wait_for_log,
-)
+from brokers import Node, supervised, wait_for_log
+from clusters import cluster, healthy, known_to_all
+from disks import small_disk
+from programs import BINARY, OLD_BINARY
+from records import values
+from waiting import eventually
 
 
 def replicas(node, topic):

@@ -7,8 +7,10 @@ import struct
 import neighbours
 import pytest
 import wire
-from brokers import cluster, eventually
-from test_neighbours import batch, metric
+from clusters import cluster
+from monitoring import metric
+from neighbours import batch
+from waiting import eventually
 
 METADATA, FETCH = 3, 1
 

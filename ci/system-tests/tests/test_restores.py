@@ -5,8 +5,9 @@ import shutil
 import subprocess
 
 import pytest
-from brokers import cluster, eventually
+from clusters import cluster
 from marks import slow
+from waiting import eventually
 
 
 def register(node, name):

@@ -7,11 +7,13 @@ import contextlib
 import ssl
 
 import pytest
-from brokers import ADMIN, cluster, eventually, healthy, known_to_all
+from brokers import ADMIN
+from clusters import cluster, healthy, known_to_all
 from credentials import Certificate, Provider, key_set, oauth_flags
 from marks import slow
 from mirrors import Pair
-from test_permissions import grant
+from rights import grant
+from waiting import eventually
 
 # The access of `leaver` is removed. That of `stayer` shows that nothing else causes the rejections.
 USERS = ("leaver", "stayer")

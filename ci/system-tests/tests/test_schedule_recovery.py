@@ -9,9 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from backups import Backup, restored
-from brokers import ADMIN, Node, cluster, eventually, supervised
+from brokers import ADMIN, Node, supervised
+from clusters import cluster
 from mirrors import Pair, pair, records
 from queues import Queue
+from waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,10 @@ from decimal import Decimal
 
 import fastavro
 import pytest
-from brokers import ADMIN, BINARY, Node, cluster, known_to_all, supervised
+from brokers import ADMIN, Node, supervised
 from changes import closed, enum, fixed, message, of, opened
+from clusters import cluster, known_to_all
+from programs import BINARY
 from registry import Registry, record, reference
 
 

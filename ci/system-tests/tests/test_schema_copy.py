@@ -7,8 +7,8 @@ import json
 import threading
 from urllib.parse import parse_qsl, urlsplit
 
-from brokers import cluster
 from changes import fixed
+from clusters import cluster
 from registry import Registry, body
 
 PAGE_ITEMS = 2

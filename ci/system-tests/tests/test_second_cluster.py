@@ -6,8 +6,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from brokers import ADMIN, Node, cluster, eventually, healthy, kafka_settings, reserved_port, supervised, wait_for_log
+from brokers import ADMIN, Node, kafka_settings, reserved_port, supervised, wait_for_log
+from clusters import cluster, healthy
 from marks import long, slow
+from waiting import eventually
 
 
 def kinds(node: Node, part: str = "problems") -> list[str]:

@@ -4,9 +4,12 @@ import json
 import re
 
 import pytest
-from brokers import ADMIN, cluster, eventually, healthy, known_to_all, next_records, values
+from brokers import ADMIN
+from clusters import cluster, healthy, known_to_all
 from credentials import Certificate
+from records import next_records, values
 from registry import Registry
+from waiting import eventually
 
 
 @pytest.fixture(scope="module")

@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 import zstandard
-from brokers import LINES, cluster, values
+from brokers import LINES
 from changes import closed, message, of
+from clusters import cluster
+from records import values
 from registry import Registry, record
 
 EVENTS = ['{"user": {"id": 12345678901234567890}}', '{"level":"warn"}']

@@ -7,15 +7,18 @@ import subprocess
 from decimal import Decimal
 
 import pytest
-from brokers import ADMIN, ROOT, cluster, kafka_settings, known_to_all, next_records
+from brokers import ADMIN, kafka_settings
 from changes import closed, enum, of
+from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient, header_schema_id_serializer
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+from programs import ROOT
 from protos import message_class
+from records import next_records
 from registry import Registry, record
 
 PRICE = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}

@@ -3,7 +3,11 @@
 from pathlib import Path
 
 import pytest
-from brokers import BINARY, OLD_BINARY, Node, cluster, eventually, fill, healthy, small_disk
+from brokers import Node
+from clusters import cluster, healthy
+from disks import fill, small_disk
+from programs import BINARY, OLD_BINARY
+from waiting import eventually
 
 SHOP = ("shop", "secret")
 

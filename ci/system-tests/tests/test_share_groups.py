@@ -3,8 +3,10 @@
 import json
 
 import pytest
-from brokers import cluster, eventually, kafka_settings
+from brokers import kafka_settings
+from clusters import cluster
 from confluent_kafka import ShareConsumer
+from waiting import eventually
 
 
 def test_a_share_group_outlasts_a_crash_and_is_described_and_deleted(tmp_path):

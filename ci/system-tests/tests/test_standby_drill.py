@@ -7,10 +7,12 @@ import random
 import time
 
 import pytest
-from brokers import ADMIN, cluster, eventually, healthy
+from brokers import ADMIN
+from clusters import cluster, healthy
 from mirrors import Pair
 from standby_checker import LETTERS, QUEUE, TOPIC, History, acls, check_forced, check_planned
 from standby_load import DELIVERIES_MAX, Load, Operator, create_users
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -5,7 +5,11 @@ import subprocess
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from brokers import BINARY, cluster, eventually, fill, healthy, serve, small_disk
+from brokers import serve
+from clusters import cluster, healthy
+from disks import fill, small_disk
+from programs import BINARY
+from waiting import eventually
 
 
 @pytest.fixture

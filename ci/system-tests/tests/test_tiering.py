@@ -10,10 +10,13 @@ from pathlib import Path
 import pytest
 import wire
 from backups import Backup
-from brokers import Node, cluster, eventually, fill, healthy, kafka_settings, small_disk, supervised, values, wait_for_log
+from brokers import Node, kafka_settings, supervised, wait_for_log
+from clusters import cluster, healthy
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from disks import fill, small_disk
 from marks import slow
+from records import values
 from tiered_topics import (
     EARLIEST,
     EARLIEST_LOCAL,
@@ -46,6 +49,7 @@ from tiered_topics import (
     tiered_node,
     write,
 )
+from waiting import eventually
 
 EVICTED = {**TIERED, "local.retention.bytes": "1"}
 HOUR_MS = 3_600_000

@@ -8,9 +8,11 @@ import shutil
 import pytest
 import wire
 from backups import Backup, restored, use_s3
-from brokers import cluster, eventually, healthy, kafka_settings, small_disk
+from brokers import kafka_settings
+from clusters import cluster, healthy
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from disks import small_disk
 from faulty_s3 import error, faulty_s3
 from marks import slow
 from mirrors import Pair
@@ -36,6 +38,7 @@ from tiered_topics import (
     segments_of,
     write,
 )
+from waiting import eventually
 
 TOPIC = "events"
 PARTITION = f"data/topics/{TOPIC}-0"

@@ -7,10 +7,12 @@ import time
 
 import pytest
 from backups import Backup, use_s3
-from brokers import cluster, eventually, healthy, kafka_settings, known_to_all
+from brokers import kafka_settings
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Producer
 from faulty_s3 import error, faulty_s3
 from tiered_topics import EARLIEST_LOCAL, TIERED, is_run, offset, partly_evicted, read, read_values, write
+from waiting import eventually
 
 TOPIC = "events"
 

@@ -6,10 +6,13 @@ import random
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, kafka_settings, values
+from brokers import kafka_settings
+from clusters import cluster
 from confluent_kafka import AcknowledgeType, ShareConsumer
 from marks import slow
 from mirrors import Pair
+from records import values
+from waiting import eventually
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORDS = "topics/t/records"

@@ -6,13 +6,14 @@ import shutil
 
 import pytest
 from backups import Backup, recover, restored, use_s3
-from brokers import cluster, eventually, healthy, kafka_settings, known_to_all, metadata_leader, values
+from brokers import ask, kafka_settings
+from clusters import cluster, healthy, known_to_all, metadata_leader
 from confluent_kafka import Producer, ShareConsumer
 from faulty_s3 import error, faulty_s3
 from marks import slow
-from test_cluster_restore import ask, commit, committed, write
-from test_topic_restore import contents, send, transactional
+from records import commit, committed, contents, send, transactional, values, write
 from tiered_topics import evictable_bytes
+from waiting import eventually
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORD_BYTES = 100_000

@@ -6,10 +6,13 @@ import secrets
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, kafka_settings, known_to_all, small_disk
+from brokers import kafka_settings
+from clusters import cluster, known_to_all
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from disks import small_disk
 from tiered_topics import ENABLE, MIB, RECORDS, create_evicted_topic, partly_evicted
+from waiting import eventually
 
 CONSENT = "remote.log.delete.on.disable"
 

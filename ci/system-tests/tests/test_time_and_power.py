@@ -9,27 +9,14 @@ import subprocess
 import time
 
 import pytest
-from brokers import BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, next_records, values
+from brokers import kafka_settings
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, TopicPartition
 from marks import slow
-
-HOUR_MS = 3_600_000
-
-
-def edit(path, change):
-    content = json.loads(path.read_text())
-    change(content)
-    path.write_text(json.dumps(content))
-
-
-def weekend_passes(node):
-    def move_back(saved):
-        saved["boot_id"] = "the boot of Friday"
-        saved["times"][0]["wall_ms"] -= 48 * HOUR_MS
-
-    node.stop()
-    edit(node.directory / "data/clock.json", move_back)
-    node.start().ready()
+from programs import BINARY
+from records import next_records, values
+from scenes import HOUR_MS, edit, weekend_passes
+from waiting import eventually
 
 
 def clock_findings(node):

@@ -2,8 +2,10 @@
 
 import pytest
 from backups import Backup
-from brokers import cluster, eventually, known_to_all
-from test_permissions import SHOP, grant
+from clusters import cluster
+from rights import SHOP, grant
+from scenes import create_fragile_topics
+from waiting import eventually
 
 IN_SYNC = {"leaderless": 0, "below_min_in_sync": 0, "under_replicated": 0}
 
@@ -35,15 +37,6 @@ def test_retention_and_traits_are_listed_for_those_who_may_see_them(tmp_path):
         node.call("PUT", "users/shop", {"password": SHOP[1]})
         grant(node, "describe", "topic", "limited")
         assert listed(node, login=SHOP) == {"limited": topics["limited"] | {"retention": None}}
-
-
-def create_fragile_topics(nodes):
-    """Each node has one partition of `single`, and one replica of the others."""
-    nodes[0].create("safe", 2, replication_factor=3)
-    nodes[0].create("single", 3, replication_factor=1)
-    nodes[0].create("strict", 2, replication_factor=3, configs={"min.insync.replicas": "3"})
-    known_to_all(nodes, "strict")
-    eventually("replicas in sync", lambda: nodes[0].get("topics")["unhealthy"] == 0)
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from brokers import cluster
+from clusters import cluster
 from queues import Queue
 from terminal import on_terminal
 

@@ -4,11 +4,15 @@ import json
 
 import pytest
 from backups import Backup
-from brokers import ADMIN, Node, cluster, eventually, healthy, kafka_settings, known_to_all, small_disk, values
+from brokers import ADMIN, Node, kafka_settings
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from disks import small_disk
 from queues import Queue
+from records import contents, send, transactional, values
 from registry import Registry, record, reference
 from terminal import QUESTION, on_terminal
+from waiting import eventually
 
 RESTORING = "the topic is being restored"
 
@@ -34,40 +38,6 @@ def point(node):
 
 def offsets_of(node, group):
     return {row["topic"]: row["offset"] for row in node.get(f"groups/{group}/offsets")["offsets"]}
-
-
-def contents(node, topic, partitions=1, isolation="read_uncommitted"):
-    """The first offset, the end and the records of each partition."""
-    settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True}
-    consumer = Consumer(kafka_settings(node) | settings | {"isolation.level": isolation, "fetch.wait.max.ms": 10})
-    consumer.assign([TopicPartition(topic, number, -2) for number in range(partitions)])
-    records, ended = [[] for _ in range(partitions)], set()
-    while len(ended) < partitions:
-        message = consumer.poll(60)
-        if message.error():
-            assert message.error().code() == KafkaError._PARTITION_EOF
-            ended.add(message.partition())
-        else:
-            records[message.partition()].append((message.offset(), message.timestamp(), message.key(), message.value()))
-    bounds = [consumer.get_watermark_offsets(TopicPartition(topic, number), 60) for number in range(partitions)]
-    consumer.close()
-    return [(*bound, its) for bound, its in zip(bounds, records, strict=True)]
-
-
-def send(producer, topic, *texts, partition=0, **more):
-    """Returns the errors."""
-    errors = []
-    for text in texts:
-        producer.produce(topic, text, partition=partition, on_delivery=lambda error, _: errors.append(error), **more)
-    assert producer.flush(60) == 0
-    return [error.code() for error in errors if error]
-
-
-def transactional(node, name):
-    producer = Producer(kafka_settings(node) | {"transactional.id": name, "compression.type": "zstd"})
-    producer.init_transactions(60)
-    producer.begin_transaction()
-    return producer
 
 
 def test_a_deleted_topic_returns_with_its_offsets_times_and_configs(node):

@@ -9,9 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from brokers import ROOT, cluster, eventually
+from clusters import cluster
 from credentials import Certificate, Provider, key_set, oauth_flags
 from marks import slow
+from programs import ROOT
+from waiting import eventually
 
 
 @contextlib.contextmanager

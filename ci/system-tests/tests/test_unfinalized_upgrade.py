@@ -7,7 +7,9 @@ import json
 from pathlib import Path
 
 import pytest
-from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy
+from clusters import cluster, healthy
+from programs import BINARY, OLD_BINARY
+from waiting import eventually
 
 
 @pytest.mark.slow

@@ -4,10 +4,14 @@ OLD_BIN names the binary of the previous release. Without it, the nodes are only
 """
 
 import pytest
-from brokers import BINARY, OLD_BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, values
+from brokers import kafka_settings
 from changes import TABLES, table
+from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, Producer
+from programs import BINARY, OLD_BINARY
+from records import values
 from registry import Registry, body, record
+from waiting import eventually
 
 WAIT_SECONDS = 60
 

@@ -9,8 +9,10 @@ import subprocess
 import sys
 
 import pytest
-from brokers import ROOT, cluster, eventually
+from clusters import cluster
+from programs import ROOT
 from queues import Queue
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -9,8 +9,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from brokers import cluster, eventually, healthy
+from clusters import cluster, healthy
 from queues import Queue
+from waiting import eventually
 
 APPS = Path(__file__).with_name("job_apps")
 PYTHON = [sys.executable, "-m"]

@@ -11,7 +11,7 @@ import ssl
 import threading
 
 import wire
-from brokers import next_records, values
+from records import next_records, values
 from registry import body
 
 # Instead of a status: the broker has closed the connection, or rejected its handshake.

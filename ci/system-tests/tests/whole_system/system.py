@@ -9,9 +9,11 @@ import secrets
 import subprocess
 import time
 
-from brokers import ADMIN, BINARY, Node, eventually
+from brokers import ADMIN, Node
 from faulty_s3 import error, faulty_s3
 from neighbours import SlowLink
+from programs import BINARY
+from waiting import eventually
 
 SHOP = ("shop", "the password of shop")
 DISK = "size=256m"

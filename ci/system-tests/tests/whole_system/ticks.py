@@ -3,7 +3,7 @@
 import time
 from dataclasses import dataclass
 
-from brokers import eventually
+from waiting import eventually
 
 from whole_system.application import Application
 from whole_system.ledger import require

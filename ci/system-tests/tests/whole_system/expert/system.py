@@ -2,7 +2,8 @@
 
 import subprocess
 
-from brokers import ADMIN, BINARY, kafka_settings
+from brokers import ADMIN, kafka_settings
+from programs import BINARY
 
 from whole_system.system import SHOP, Cluster, System
 

@@ -5,9 +5,9 @@ import re
 import subprocess
 import time
 
-from brokers import BINARY
 from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaError
+from programs import BINARY
 
 from whole_system.application import QUEUE, Application
 from whole_system.ledger import check_delivery, require

@@ -3,7 +3,9 @@
 import shlex
 import time
 
-from brokers import BINARY, LINES, eventually
+from brokers import LINES
+from programs import BINARY
+from waiting import eventually
 
 from whole_system import calls, ticks
 from whole_system.application import QUEUE, Growth, last_point

@@ -3,7 +3,7 @@
 import http.client
 import ssl
 
-from brokers import OLD_BINARY
+from programs import OLD_BINARY
 
 from whole_system.system import Cluster, Member, Refused, System
 
