@@ -1,23 +1,17 @@
 import os
-import sys
 
 import pytest
-from clusters import cluster
-from programs import ROOT
-from tiered_topics import tiered_node
 
-# The tests, and the processes that they start, import the packages for workers from the source.
+from tests.harness.clusters import cluster
+from tests.harness.programs import ROOT
+from tests.harness.tiered_topics import tiered_node
+
+# Like the tests, the processes that they start import the packages for workers from the source.
 WORKERS = str(ROOT / "workers/python")
-sys.path.insert(0, WORKERS)
 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [WORKERS, os.environ.get("PYTHONPATH")]))
 
 # A new group would otherwise wait for further members.
 SHARED_FLAGS = ["--group-initial-rebalance-delay", "0s"]
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "slow: runs with ci/system-tests/run --slow")
-    config.addinivalue_line("markers", "long: runs with ci/system-tests/run --long")
 
 
 @pytest.fixture(scope="session")

@@ -21,7 +21,7 @@ CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
 TOOLS = """
 ci/deps go javac mvn npm openssl shellcheck
 ci/clients/run --install
-ci/system-tests/run --install
+tests/install python node
 ci/ecosystem/run --classpath
 """
 
@@ -93,7 +93,7 @@ LAMINARMQ_LONG=1 ci/test --test it releases::
 old=$(ci/drills/build-release)
 OLD_BIN=$old ci/drills/run upgrade journal
 OLD_BIN=$old ci/security/run adoption
-OLD_BIN=$old ci/system-tests/run -k "upgrade or earlier_release or across_releases"
+OLD_BIN=$old tests/run -k "upgrade or earlier_release or across_releases"
 OLD_BIN=$old ci/chaos/whole-system --kind newcomer
 """
 
@@ -101,7 +101,7 @@ OLD_BIN=$old ci/chaos/whole-system --kind newcomer
 WITH_RELEASE_BINARY = f"""
 ci/test --test it
 ci/test {OTHER_PACKAGES}
-ci/system-tests/run
+tests/run
 ci/clients/run
 ci/drills/run
 """
@@ -176,7 +176,7 @@ SHORT = [
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),
     waits("tasks", "ci/tasks/run", "tools"),
-    computes("console", "ci/system-tests/run --lint", "tools"),
+    computes("console", "ci/lint-javascript", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("walkthroughs", "ci/docs/walkthroughs.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
@@ -217,7 +217,7 @@ _LONG = [
     computes("cargo-install", "ci/systems/run cargo-install", "binary"),
     computes("macos", "ci/systems/run macos"),
     computes("arm64", "ci/systems/run arm64", "tools", "binary", "macos"),
-    for_hours(waits("system-long", "ci/system-tests/run --long", "tools", "console", weight=2)),
+    for_hours(waits("system-long", "tests/run --long", "tools", "console", weight=2)),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
@@ -247,7 +247,7 @@ _LONG = [
 
 # With the binary of `cargo run`, in which replicas and coordinators assert their invariants.
 _WITH_ASSERTIONS = [
-    waits("system-slow", "ci/system-tests/run --slow", "tools"),
+    waits("system-slow", "tests/run --slow", "tools"),
     waits("stress", f"ci/test {OTHER_PACKAGES} --test it -- {' '.join(STRESS_TESTS)}", "tools", "test-programs", weight=2),
 ]
 

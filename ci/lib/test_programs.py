@@ -45,7 +45,7 @@ def main() -> int:
     skipped = " ".join(f"--skip {module}" for module in STRESS_TESTS if is_short)
     steps = [
         Step("cargo test", f"{PRODUCT_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
-        Step("system tests", "ci/system-tests/run", Lane.WAITS),
+        Step("system tests", "tests/run", Lane.WAITS),
         Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast -- {skipped}", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]

@@ -1,9 +1,10 @@
 """Topics, groups, nodes and health."""
 
-from clusters import known_to_all
 from confluent_kafka import Consumer
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import known_to_all
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def test_topics_are_listed_in_pages_with_their_sizes(trio):

@@ -7,10 +7,11 @@ import tomllib
 
 import jsonschema
 import pytest
-from brokers import Node, supervised, wait_for_log
-from clusters import cluster
-from declarations import ORDER, PASSWORD, apply, export, titles, toml, write
-from marks import slow
+
+from tests.harness.clusters import cluster
+from tests.harness.declarations import ORDER, PASSWORD, apply, export, titles, toml, write
+from tests.harness.marks import slow
+from tests.harness.nodes import Node, supervised, wait_for_log
 
 BASE = """\
 [topics.orders]

@@ -7,13 +7,14 @@ import re
 import subprocess
 
 import pytest
-from apache_kafka import Kafka
-from brokers import Node, kafka_settings
-from clusters import cluster, metadata_leader
 from confluent_kafka.admin import AdminClient, NewTopic
-from declarations import PASSWORD, apply, export, titles, toml, write
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.apache_kafka import Kafka
+from tests.harness.clusters import cluster, metadata_leader
+from tests.harness.declarations import PASSWORD, apply, export, titles, toml, write
+from tests.harness.nodes import Node, kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture(autouse=True)

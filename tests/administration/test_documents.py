@@ -7,9 +7,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster
-from programs import ROOT
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import ADMIN
+from tests.harness.programs import ROOT
 
 # Ends the commands that follow new records.
 FOLLOW_SECONDS, CURL_TIMED_OUT = 1, 28
@@ -45,7 +46,7 @@ def test_every_curl_line_of_the_manual_succeeds(tmp_path):
 @pytest.mark.long
 @pytest.mark.parametrize(("logins", "names"), [(True, ""), (False, EXISTING)], ids=["any-names", "existing-names"])
 def test_generated_requests_find_nothing(tmp_path, logins, names):
-    (tmp_path / "schemathesis.toml").write_text((ROOT / "ci/system-tests/schemathesis.toml").read_text() + names)
+    (tmp_path / "schemathesis.toml").write_text((ROOT / "tests/administration/schemathesis.toml").read_text() + names)
     with cluster(tmp_path, logins=logins) as [node]:
         node.append(node.create("orders", 2), [{"key": it, "value": it, "headers": [{"key": "h"}]} for it in range(10)])
         node.call("POST", "groups/billing/reset", {"topic": "orders", "to": "start"})

@@ -10,19 +10,20 @@ import subprocess
 import threading
 import time
 
-import neighbours
 import pytest
-from backups import Backup
-from brokers import kafka_settings, wait_for_log
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from disks import fill, small_disk
-from links import relay_links
-from marks import long, slow
-from programs import BINARY
-from scenes import corrupt, corrupt_records
-from tiered_topics import ENABLE, create_evicted_topic
-from waiting import eventually
+
+from tests.harness import neighbours
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.disks import fill, small_disk
+from tests.harness.links import relay_links
+from tests.harness.marks import long, slow
+from tests.harness.nodes import kafka_settings, wait_for_log
+from tests.harness.programs import BINARY
+from tests.harness.scenes import corrupt, corrupt_records
+from tests.harness.tiered_topics import ENABLE, create_evicted_topic
+from tests.harness.waiting import eventually
 
 SMALL = ["--memory", "128MiB"]
 WATCHER = ("watcher", "the password of watcher")

@@ -3,13 +3,14 @@
 from contextlib import closing
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
-from monitoring import sampled, samples
-from queues import Queue
-from records import commit
-from waiting import eventually
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.monitoring import sampled, samples
+from tests.harness.nodes import kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import commit
+from tests.harness.waiting import eventually
 
 
 def pages(node, path, field, **query):

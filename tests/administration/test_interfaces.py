@@ -8,9 +8,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import ADMIN
+from tests.harness.waiting import eventually
 
 REJECTED = "rejected"
 

@@ -5,13 +5,14 @@ import subprocess
 import threading
 
 import pytest
-from backups import Backup, use_s3
-from brokers import ADMIN, kafka_settings
-from browser import console_of
-from clusters import cluster, healthy, known_to_all
-from faulty_s3 import error, faulty_s3
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.backups import Backup, use_s3
+from tests.harness.browser import console_of
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.faulty_s3 import error, faulty_s3
+from tests.harness.nodes import ADMIN, kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 SUSPENDED = {"expiry.suspended": "true"}
 

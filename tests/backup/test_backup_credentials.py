@@ -8,9 +8,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
-from backups import Backup, use_s3
-from clusters import cluster
-from faulty_s3 import error, faulty_s3
+
+from tests.harness.backups import Backup, use_s3
+from tests.harness.clusters import cluster
+from tests.harness.faulty_s3 import error, faulty_s3
 
 TOKEN = "a+token/with=signs"
 ROLES = "/latest/meta-data/iam/security-credentials/"

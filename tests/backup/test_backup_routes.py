@@ -5,13 +5,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backups import Backup, use_s3, write_point
-from brokers import ADMIN
-from clusters import cluster, known_to_all, metadata_leader
-from faulty_s3 import LOSE_RESPONSE, error, faulty_s3
-from records import values
-from rights import user_with
-from waiting import eventually
+
+from tests.harness.backups import Backup, use_s3, write_point
+from tests.harness.clusters import cluster, known_to_all, metadata_leader
+from tests.harness.faulty_s3 import LOSE_RESPONSE, error, faulty_s3
+from tests.harness.nodes import ADMIN
+from tests.harness.records import values
+from tests.harness.rights import user_with
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture(scope="module")

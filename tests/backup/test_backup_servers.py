@@ -2,22 +2,17 @@
 
 import os
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
-from backups import Backup, restored, use_s3
-from clusters import cluster, known_to_all
-from programs import BINARY
-from records import values
-from waiting import eventually
+from object_stores import minio_with_object_lock, seaweedfs, seaweedfs_with_versioning
 
-sys.path.append(str(Path(__file__).parents[3] / "bench/scripts"))
-from object_stores import minio_with_object_lock, seaweedfs, seaweedfs_with_versioning  # noqa: E402
+from tests.harness.backups import Backup, restored, use_s3
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.programs import BINARY, ROOT
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
-
-CI = Path(__file__).parents[2]
 
 
 @pytest.fixture(scope="module", params=[seaweedfs, seaweedfs_with_versioning, minio_with_object_lock])
@@ -28,7 +23,7 @@ def port(request, tmp_path_factory):
 
 def test_the_drill_passes(monkeypatch, port):
     use_s3(monkeypatch, port)
-    command = [CI / "drills/run", "backup", "--store", "s3://bucket/drill"]
+    command = [ROOT / "ci/drills/run", "backup", "--store", "s3://bucket/drill"]
     subprocess.run(command, env={**os.environ, "LAMINARMQ_BIN": BINARY}, check=True, timeout=900)
 
 

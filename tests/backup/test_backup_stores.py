@@ -9,14 +9,15 @@ import time
 from pathlib import Path
 
 import pytest
-from backups import Backup, restored, use_s3
-from brokers import Node, supervised, wait_for_log
-from clusters import cluster, healthy
-from disks import small_disk
-from faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
-from programs import BINARY, OLD_BINARY
-from records import values
-from waiting import eventually
+
+from tests.harness.backups import Backup, restored, use_s3
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import small_disk
+from tests.harness.faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
+from tests.harness.nodes import Node, supervised, wait_for_log
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture

@@ -7,15 +7,16 @@ import subprocess
 from types import SimpleNamespace
 
 import pytest
-from backups import Backup, recover, restored
-from brokers import ask, kafka_settings
-from clusters import cluster
 from confluent_kafka import Producer
-from disks import small_disk
-from marks import slow
-from programs import BINARY
-from records import commit, committed, values, write
-from waiting import eventually
+
+from tests.harness.backups import Backup, recover, restored
+from tests.harness.clusters import cluster
+from tests.harness.disks import small_disk
+from tests.harness.marks import slow
+from tests.harness.nodes import ask, kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.records import commit, committed, values, write
+from tests.harness.waiting import eventually
 
 ORDERS = "topics/orders/records"
 IMPORTED_ID = 500_000_000

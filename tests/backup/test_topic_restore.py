@@ -3,16 +3,17 @@
 import json
 
 import pytest
-from backups import Backup
-from brokers import ADMIN, Node, kafka_settings
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from disks import small_disk
-from queues import Queue
-from records import contents, send, transactional, values
-from registry import Registry, record, reference
-from terminal import QUESTION, on_terminal
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.disks import small_disk
+from tests.harness.nodes import ADMIN, Node, kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import contents, send, transactional, values
+from tests.harness.registry import Registry, record, reference
+from tests.harness.terminal import QUESTION, on_terminal
+from tests.harness.waiting import eventually
 
 RESTORING = "the topic is being restored"
 

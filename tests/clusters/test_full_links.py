@@ -4,10 +4,11 @@ import re
 import threading
 
 import pytest
-from clusters import cluster, known_to_all
 from confluent_kafka import Producer
-from mirrors import ends
-from neighbours import SlowLink
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.mirrors import ends
+from tests.harness.neighbours import SlowLink
 
 BYTES_PER_SECOND = 1_000_000
 RECORDS = 600

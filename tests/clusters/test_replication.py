@@ -4,12 +4,13 @@ import contextlib
 import json
 
 import pytest
-from brokers import Node, supervised, wait_for_log
-from clusters import cluster, healthy, known_to_all
-from disks import small_disk
-from programs import BINARY, OLD_BINARY
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.disks import small_disk
+from tests.harness.nodes import Node, supervised, wait_for_log
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def replicas(node, topic):

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from brokers import ADMIN, Node, kafka_settings, reserved_port, supervised, wait_for_log
-from clusters import cluster, healthy
-from marks import long, slow
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.marks import long, slow
+from tests.harness.nodes import ADMIN, Node, kafka_settings, reserved_port, supervised, wait_for_log
+from tests.harness.waiting import eventually
 
 
 def kinds(node: Node, part: str = "problems") -> list[str]:

@@ -5,14 +5,15 @@ import re
 from urllib.parse import quote
 
 import pytest
-from brokers import kafka_settings
-from browser import MARKUP, console_of, log_in
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import expect
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.browser import MARKUP, console_of, log_in
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import kafka_settings
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

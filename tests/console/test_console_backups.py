@@ -5,15 +5,16 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from backups import Backup, write_point
-from brokers import kafka_settings
-from browser import console_of, log_in
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
-from records import values
-from rights import user_with
-from waiting import eventually
+
+from tests.harness.backups import Backup, write_point
+from tests.harness.browser import console_of, log_in
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import kafka_settings
+from tests.harness.records import values
+from tests.harness.rights import user_with
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 ORDERS = "topics/orders/records"

@@ -5,12 +5,13 @@ import re
 import time
 
 import pytest
-from browser import console_of, lose_next_response
 from playwright.sync_api import expect
-from queues import Queue
-from records import values
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.browser import console_of, lose_next_response
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 MAIL = record(("to", "string"))
 

@@ -3,15 +3,16 @@
 import re
 
 import pytest
-from brokers import kafka_settings
-from browser import console_of, log_in
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer
-from monitoring import sampled
 from playwright.sync_api import expect
-from queues import Queue
-from records import commit
-from waiting import eventually
+
+from tests.harness.browser import console_of, log_in
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.monitoring import sampled
+from tests.harness.nodes import kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import commit
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 START = 1_800_000_000_000

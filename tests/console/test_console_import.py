@@ -6,11 +6,12 @@ import json
 import random
 
 import pytest
-from browser import console_of, log_in, lose_next_response, nginx
-from clusters import cluster, known_to_all
 from playwright.sync_api import expect
-from records import values
-from waiting import eventually
+
+from tests.harness.browser import console_of, log_in, lose_next_response, nginx
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -1,14 +1,15 @@
 """The list of topics, and buttons that a user may not use."""
 
 import pytest
-from browser import console_of, log_in
-from clusters import cluster, healthy
 from playwright.sync_api import expect
-from registry import Registry
-from rights import SHOP, grant
-from scenes import create_fragile_topics
-from tiered_topics import partly_evicted, write
-from waiting import eventually
+
+from tests.harness.browser import console_of, log_in
+from tests.harness.clusters import cluster, healthy
+from tests.harness.registry import Registry
+from tests.harness.rights import SHOP, grant
+from tests.harness.scenes import create_fragile_topics
+from tests.harness.tiered_topics import partly_evicted, write
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

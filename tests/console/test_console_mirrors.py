@@ -1,10 +1,11 @@
 """The pages of mirrors, on the default node and on three nodes with logins."""
 
 import pytest
-from browser import console_of, log_in
-from mirrors import mirrored
 from playwright.sync_api import expect
-from waiting import eventually
+
+from tests.harness.browser import console_of, log_in
+from tests.harness.mirrors import mirrored
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

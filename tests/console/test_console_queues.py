@@ -3,11 +3,12 @@
 import re
 
 import pytest
-from browser import MARKUP, console_of, log_in, press_in_row, row_with
-from clusters import cluster
 from playwright.sync_api import expect
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.browser import MARKUP, console_of, log_in, press_in_row, row_with
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -5,12 +5,13 @@ import time
 from datetime import UTC, datetime
 
 import pytest
-from browser import console_of, log_in
-from clusters import cluster, known_to_all
 from playwright.sync_api import expect
-from records import values
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.browser import console_of, log_in
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.records import values
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 COMPACTED = {"cleanup.policy": "compact"}

@@ -1,10 +1,11 @@
 """What the console shows to users with few rights, and what it forgets at a logout."""
 
 import pytest
-from browser import console_of, log_in
-from clusters import cluster
 from playwright.sync_api import expect
-from rights import user_with
+
+from tests.harness.browser import console_of, log_in
+from tests.harness.clusters import cluster
+from tests.harness.rights import user_with
 
 pytestmark = pytest.mark.long
 

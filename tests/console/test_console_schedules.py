@@ -3,11 +3,12 @@
 import re
 
 import pytest
-from browser import MARKUP, console_of, press_in_row
-from clusters import cluster
 from playwright.sync_api import expect
-from queues import YEARLY, Queue, set_schedule, show
-from waiting import eventually
+
+from tests.harness.browser import MARKUP, console_of, press_in_row
+from tests.harness.clusters import cluster
+from tests.harness.queues import YEARLY, Queue, set_schedule, show
+from tests.harness.waiting import eventually
 
 
 def add_schedule(console, **fields):

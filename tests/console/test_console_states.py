@@ -5,13 +5,14 @@ import re
 import signal
 
 import pytest
-from browser import console_of
-from clusters import cluster
-from credentials import Provider, key_set, oauth_flags
 from playwright.sync_api import expect
-from queues import Queue
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.browser import console_of
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Provider, key_set, oauth_flags
+from tests.harness.queues import Queue
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 HEALTHY = re.compile("^Healthy$")
 

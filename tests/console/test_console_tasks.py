@@ -10,14 +10,15 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from brokers import ADMIN, kafka_settings
-from browser import Console, console_of, log_in, lose_next_response, nginx
-from clusters import cluster, known_to_all
 from confluent_kafka import Producer
 from playwright.sync_api import expect
-from records import values
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.browser import Console, console_of, log_in, lose_next_response, nginx
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import ADMIN, kafka_settings
+from tests.harness.records import values
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 ORDERS = "topics/orders/records"

@@ -8,12 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import wire
-from brokers import Node, supervised
-from clusters import healthy
-from disks import fill_blocks, mounted
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.clusters import healthy
+from tests.harness.disks import fill_blocks, mounted
+from tests.harness.nodes import Node, supervised
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

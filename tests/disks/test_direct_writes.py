@@ -10,11 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import wire
-from brokers import Node, supervised
-from clusters import healthy
-from disks import fill_blocks, make_image, mounted
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.clusters import healthy
+from tests.harness.disks import fill_blocks, make_image, mounted
+from tests.harness.nodes import Node, supervised
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

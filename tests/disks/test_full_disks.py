@@ -10,14 +10,15 @@ import threading
 import time
 
 import pytest
-import wire
-from brokers import Node, kafka_settings, supervised
-from clusters import cluster, healthy
 from confluent_kafka import Producer
-from disks import fill as fill_disk
-from disks import make_image, mounted, small_disk
-from marks import slow
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill as fill_disk
+from tests.harness.disks import make_image, mounted, small_disk
+from tests.harness.marks import slow
+from tests.harness.nodes import Node, kafka_settings, supervised
+from tests.harness.waiting import eventually
 
 RECORDS = "topics/t/records"
 DAY_MS = 86_400_000

@@ -9,11 +9,12 @@ import time
 from pathlib import Path
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, Producer, TopicPartition
-from marks import slow
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.marks import slow
+from tests.harness.nodes import kafka_settings
+from tests.harness.waiting import eventually
 
 SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json"]
 PARTITION = "topics/t-0"

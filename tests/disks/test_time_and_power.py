@@ -9,14 +9,15 @@ import subprocess
 import time
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, TopicPartition
-from marks import slow
-from programs import BINARY
-from records import next_records, values
-from scenes import HOUR_MS, edit, weekend_passes
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.marks import slow
+from tests.harness.nodes import kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.records import next_records, values
+from tests.harness.scenes import HOUR_MS, edit, weekend_passes
+from tests.harness.waiting import eventually
 
 
 def clock_findings(node):

@@ -3,10 +3,11 @@
 import contextlib
 import json
 
-from brokers import kafka_settings
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, TopicPartition
-from waiting import eventually
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import kafka_settings
+from tests.harness.waiting import eventually
 
 
 def unread(nodes, group):

@@ -3,10 +3,11 @@
 import json
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster
 from confluent_kafka import ShareConsumer
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import kafka_settings
+from tests.harness.waiting import eventually
 
 
 def test_a_share_group_outlasts_a_crash_and_is_described_and_deleted(tmp_path):

@@ -4,11 +4,12 @@ import contextlib
 import functools
 import subprocess
 
-from brokers import reserved_port
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from programs import ROOT
-from waiting import eventually
+
+from tests.harness.nodes import reserved_port
+from tests.harness.programs import ROOT
+from tests.harness.waiting import eventually
 
 
 @functools.cache

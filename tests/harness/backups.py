@@ -7,8 +7,8 @@ import secrets
 import shutil
 import subprocess
 
-from clusters import cluster
-from programs import BINARY
+from tests.harness.clusters import cluster
+from tests.harness.programs import BINARY
 
 
 class Backup:

@@ -8,9 +8,10 @@ import socket
 import subprocess
 from pathlib import Path
 
-from brokers import ADMIN, reserved_port
 from playwright.sync_api import expect, sync_playwright
-from waiting import eventually
+
+from tests.harness.nodes import ADMIN, reserved_port
+from tests.harness.waiting import eventually
 
 TOOLS = Path(os.environ["SYSTEM_TESTS_DIR"])
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update"]

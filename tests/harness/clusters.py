@@ -3,10 +3,10 @@
 import contextlib
 import re
 
-from brokers import ADMIN, Node, supervised
-from disks import small_disk
-from programs import BINARY
-from waiting import eventually
+from tests.harness.disks import small_disk
+from tests.harness.nodes import ADMIN, Node, supervised
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 
 @contextlib.contextmanager

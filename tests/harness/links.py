@@ -1,10 +1,5 @@
 """The links between nodes, each through a relay of the drills that can hold its bytes."""
 
-import sys
-from pathlib import Path
-
-sys.path.append(str(Path(__file__).parents[2] / "drills"))
-
 from faults import Relay
 
 

@@ -6,11 +6,12 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 
-from brokers import Node, kafka_settings
-from clusters import cluster
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import Node, kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 
 @dataclass

@@ -2,7 +2,7 @@
 
 import re
 
-from waiting import eventually
+from tests.harness.waiting import eventually
 
 
 def metric(node, name):

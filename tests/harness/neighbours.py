@@ -11,7 +11,7 @@ import termios
 import threading
 import time
 
-import wire
+from tests.harness import wire
 
 ROUND_SECONDS = 0.25
 # The bytes that a slow client sends or reads in a round, and those of one that is not limited.

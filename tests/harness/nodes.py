@@ -15,8 +15,8 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlencode
 
-from programs import BINARY
-from waiting import eventually
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 ADMIN = ("admin", "the password of admin")
 LINES = {"Content-Type": "application/jsonl"}

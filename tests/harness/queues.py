@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from brokers import Node
-from clusters import known_to_all
-from waiting import eventually
+from tests.harness.clusters import known_to_all
+from tests.harness.nodes import Node
+from tests.harness.waiting import eventually
 
 # No test waits so long, and few run at that time.
 YEARLY = {"cron": "30 2 1 7 *", "tz": "Europe/Berlin"}

@@ -2,8 +2,9 @@
 
 import json
 
-from brokers import kafka_settings
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from tests.harness.nodes import kafka_settings
 
 
 def next_records(events, count):

@@ -3,8 +3,8 @@
 import contextlib
 import json
 
-from clusters import cluster, known_to_all
-from waiting import eventually
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.waiting import eventually
 
 HOUR_MS = 3_600_000
 

@@ -3,7 +3,7 @@
 import json
 import tomllib
 
-from programs import ROOT
+from tests.harness.programs import ROOT
 
 
 def table(name):

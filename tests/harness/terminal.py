@@ -6,8 +6,8 @@ import pty
 import subprocess
 from collections.abc import Callable
 
-from brokers import Node
-from programs import BINARY
+from tests.harness.nodes import Node
+from tests.harness.programs import BINARY
 
 QUESTION = "Type yes to continue"
 

@@ -5,13 +5,14 @@ import random
 import secrets
 import time
 
-import wire
-from backups import Backup
-from brokers import kafka_settings
-from clusters import cluster
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from disks import small_disk
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster
+from tests.harness.disks import small_disk
+from tests.harness.nodes import kafka_settings
+from tests.harness.waiting import eventually
 
 LATEST, EARLIEST, NEWEST_TIME, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD = range(-1, -7, -1)
 OFFSET_OUT_OF_RANGE, KAFKA_STORAGE_ERROR, OFFSET_NOT_AVAILABLE = 1, 56, 78

@@ -6,9 +6,10 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import LINES
-from clusters import cluster
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import LINES
+from tests.harness.waiting import eventually
 
 MEMORY = 256 << 20
 

@@ -7,14 +7,14 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import neighbours
 import pytest
-import wire
-from clusters import cluster, known_to_all
 from confluent_kafka.admin import AdminClient, NewTopic
-from monitoring import metric
-from neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd, batch
-from waiting import eventually
+
+from tests.harness import neighbours, wire
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.monitoring import metric
+from tests.harness.neighbours import FAST, SLOW, Crowd, PromptCrowd, SlowLink, StreamingCrowd, batch
+from tests.harness.waiting import eventually
 
 # Small records exceed the allowance of a connection.
 SIZES = {"small": 30_000, "large": 2_900_000}

@@ -4,13 +4,13 @@ import contextlib
 import re
 import struct
 
-import neighbours
 import pytest
-import wire
-from clusters import cluster
-from monitoring import metric
-from neighbours import batch
-from waiting import eventually
+
+from tests.harness import neighbours, wire
+from tests.harness.clusters import cluster
+from tests.harness.monitoring import metric
+from tests.harness.neighbours import batch
+from tests.harness.waiting import eventually
 
 METADATA, FETCH = 3, 1
 

@@ -10,8 +10,9 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from confluent_kafka import TopicPartition
-from mirrors import consumer, records
-from waiting import eventually
+
+from tests.harness.mirrors import consumer, records
+from tests.harness.waiting import eventually
 
 TOPIC, QUEUE, LETTERS = "events", "mails", "dlq.mails"
 PARTITIONS = 2

@@ -5,13 +5,25 @@ import copy
 import itertools
 import random
 
-from brokers import kafka_settings
-from clusters import known_to_all
 from confluent_kafka import Producer, TopicPartition
-from mirrors import consumer
-from queues import Queue
-from standby_checker import CLERK, FINISHED, LETTERS, LONG_DELAY, PARTITIONS, QUEUE, TOPIC, note_job, place_of, shown_job
-from waiting import eventually
+
+from tests.harness.clusters import known_to_all
+from tests.harness.mirrors import consumer
+from tests.harness.nodes import kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
+from tests.mirrors.standby_checker import (
+    CLERK,
+    FINISHED,
+    LETTERS,
+    LONG_DELAY,
+    PARTITIONS,
+    QUEUE,
+    TOPIC,
+    note_job,
+    place_of,
+    shown_job,
+)
 
 SHOP = ("shop", "the password of shop")
 DELIVERIES_MAX = 3

@@ -10,15 +10,16 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from apache_kafka import Kafka, java
-from backups import Backup
-from brokers import ADMIN, Node, kafka_settings, supervised
-from clusters import cluster, healthy
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
-from mirrors import Pair, commit, committed, consumer, records, register, write
-from programs import ROOT
-from waiting import eventually
+
+from tests.harness.apache_kafka import Kafka, java
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy
+from tests.harness.mirrors import Pair, commit, committed, consumer, records, register, write
+from tests.harness.nodes import ADMIN, Node, kafka_settings, supervised
+from tests.harness.programs import ROOT
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

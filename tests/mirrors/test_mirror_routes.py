@@ -1,8 +1,8 @@
 """The routes of mirrors."""
 
-from mirrors import mirrored
-from rights import SHOP, grant
-from waiting import eventually
+from tests.harness.mirrors import mirrored
+from tests.harness.rights import SHOP, grant
+from tests.harness.waiting import eventually
 
 
 def test_mirrors_are_listed_under_the_acls_of_the_command(tmp_path):

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from brokers import Node
-from mirrors import Pair, commit, committed, pair, write
-from waiting import eventually
+
+from tests.harness.mirrors import Pair, commit, committed, pair, write
+from tests.harness.nodes import Node
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -5,14 +5,15 @@ import json
 import struct
 
 import pytest
-from brokers import ADMIN, kafka_settings
-from clusters import healthy
 from confluent_kafka import KafkaError, Producer, ShareConsumer
-from mirrors import Pair, commit, committed, consumer, pair, records, write
-from queues import Queue
-from records import values
-from waiting import eventually
-from wire import Connection, batch_of, string
+
+from tests.harness.clusters import healthy
+from tests.harness.mirrors import Pair, commit, committed, consumer, pair, records, write
+from tests.harness.nodes import ADMIN, kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
+from tests.harness.wire import Connection, batch_of, string
 
 END_TXN = 26
 

@@ -6,14 +6,15 @@ import os
 import shutil
 
 import pytest
-from backups import Backup
-from brokers import kafka_settings
-from clusters import cluster, healthy
 from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
-from disks import fill, small_disk
-from mirrors import Pair, commit, committed, consumer, ends, pair, records, register, write
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill, small_disk
+from tests.harness.mirrors import Pair, commit, committed, consumer, ends, pair, records, register, write
+from tests.harness.nodes import kafka_settings
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture

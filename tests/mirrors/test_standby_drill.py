@@ -7,12 +7,13 @@ import random
 import time
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster, healthy
-from mirrors import Pair
-from standby_checker import LETTERS, QUEUE, TOPIC, History, acls, check_forced, check_planned
-from standby_load import DELIVERIES_MAX, Load, Operator, create_users
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.mirrors import Pair
+from tests.harness.nodes import ADMIN
+from tests.harness.waiting import eventually
+from tests.mirrors.standby_checker import LETTERS, QUEUE, TOPIC, History, acls, check_forced, check_planned
+from tests.mirrors.standby_load import DELIVERIES_MAX, Load, Operator, create_users
 
 pytestmark = pytest.mark.long
 

@@ -2,11 +2,12 @@
 
 import random
 
-from brokers import kafka_settings
 from confluent_kafka import AcknowledgeType, ShareConsumer
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.nodes import kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def test_a_letter_is_stored_whatever_its_destination_allows_producers(node):

@@ -3,11 +3,12 @@
 import json
 
 import pytest
-from backups import Backup
-from clusters import cluster
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def command(queue, verb, *words, **options):

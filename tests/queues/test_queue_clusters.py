@@ -4,10 +4,11 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from clusters import cluster
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def test_workers_on_all_nodes_get_each_job_once(trio):

@@ -2,7 +2,7 @@
 
 import gzip
 
-from queues import Queue
+from tests.harness.queues import Queue
 
 DETAIL_BYTES_MAX = 8 << 10
 

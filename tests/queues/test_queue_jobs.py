@@ -7,14 +7,15 @@ import subprocess
 import zlib
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster, healthy
 from confluent_kafka import KafkaError, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, ConfigResource
-from programs import BINARY, OLD_BINARY
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.nodes import kafka_settings
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def produce(queue, jobs, **settings):

@@ -2,8 +2,8 @@
 
 import re
 
-from queues import YEARLY, Queue, due_of, set_schedule
-from waiting import eventually
+from tests.harness.queues import YEARLY, Queue, due_of, set_schedule
+from tests.harness.waiting import eventually
 
 
 def sample(queue, name):

@@ -1,8 +1,8 @@
 """Purges and deletions of queues remove no more than they have shown, and added partitions leave the limits as they are."""
 
-from queues import Queue
-from records import values
-from terminal import on_terminal
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.terminal import on_terminal
 
 OUTDATED = (409, "plan_outdated")
 

@@ -4,10 +4,11 @@ import json
 from collections import Counter
 
 import pytest
-from clusters import cluster
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def receive(node, queues, **query):

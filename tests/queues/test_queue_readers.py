@@ -1,11 +1,12 @@
 """Which finished jobs a queue deletes while a disk is nearly full."""
 
 import pytest
-from brokers import Node
-from clusters import cluster
-from marks import slow
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.marks import slow
+from tests.harness.nodes import Node
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 # A queue is always short of space on so small a disk.
 DISK = "size=48m"

@@ -3,10 +3,10 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-import wire
-from queues import Queue
-from records import values
-from waiting import eventually
+from tests.harness import wire
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 REJECTED = (422, "invalid_request")
 REPLACED = (409, "job_replaced")

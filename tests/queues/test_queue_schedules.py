@@ -4,11 +4,12 @@ from datetime import datetime
 from zoneinfo import ZoneInfo
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster
-from declarations import apply, titles, write
-from queues import YEARLY, Queue, due_of, headers_of, set_schedule, show
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.declarations import apply, titles, write
+from tests.harness.nodes import ADMIN
+from tests.harness.queues import YEARLY, Queue, due_of, headers_of, set_schedule, show
+from tests.harness.waiting import eventually
 
 AUTHOR = ("author", "its password")
 

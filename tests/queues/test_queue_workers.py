@@ -5,12 +5,13 @@ import socket
 from contextlib import ExitStack, closing
 
 import pytest
-from brokers import Node, kafka_settings
-from clusters import cluster
 from confluent_kafka import AcknowledgeType, KafkaError, Message, Producer, ShareConsumer
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import Node, kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 
 def send_compressed(queue: Queue, jobs: list[bytes]) -> list[KafkaError]:

@@ -6,13 +6,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster
 from confluent_kafka import Producer
-from disks import fill, small_disk
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.disks import fill, small_disk
+from tests.harness.nodes import kafka_settings
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 STALE = (409, "stale_receipt")
 INVALID = (422, "invalid_request")

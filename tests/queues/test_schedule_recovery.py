@@ -8,12 +8,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backups import Backup, restored
-from brokers import ADMIN, Node, supervised
-from clusters import cluster
-from mirrors import Pair, pair, records
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.backups import Backup, restored
+from tests.harness.clusters import cluster
+from tests.harness.mirrors import Pair, pair, records
+from tests.harness.nodes import ADMIN, Node, supervised
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -7,13 +7,14 @@ import select
 import subprocess
 
 import pytest
-from brokers import LINES, kafka_settings
 from confluent_kafka import Producer
-from programs import BINARY
-from queues import Queue
-from records import values
-from registry import Registry, record
-from waiting import eventually
+
+from tests.harness.nodes import LINES, kafka_settings
+from tests.harness.programs import BINARY
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.registry import Registry, record
+from tests.harness.waiting import eventually
 
 
 @contextlib.contextmanager

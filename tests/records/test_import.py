@@ -6,9 +6,10 @@ import http.client
 import json
 
 import pytest
-from brokers import LINES
-from clusters import cluster
-from records import values
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import LINES
+from tests.harness.records import values
 
 PREVIEW = "topics/people/preview"
 TITLED = "Customers in May,\r\nid,name\r\n1,Zoë\r\n2,Omar\r\n"

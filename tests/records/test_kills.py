@@ -10,8 +10,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from clusters import cluster, healthy, known_to_all
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.waiting import eventually
 
 KILLS, WRITERS = 30, 4
 LOST_CONNECTION = (OSError, http.client.HTTPException)

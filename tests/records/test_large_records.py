@@ -8,10 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import wire
-from clusters import cluster
-from queues import Queue
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 MEMORY = 128 << 20
 PROGRAM_BYTES = 24 << 20

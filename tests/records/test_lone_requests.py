@@ -4,8 +4,8 @@ import contextlib
 import re
 from pathlib import Path
 
-import wire
-from clusters import cluster
+from tests.harness import wire
+from tests.harness.clusters import cluster
 
 REQUESTS = 300
 

@@ -6,11 +6,12 @@ import random
 import time
 
 import pytest
-from brokers import kafka_settings
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from records import next_records, values
-from waiting import eventually
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import kafka_settings
+from tests.harness.records import next_records, values
+from tests.harness.waiting import eventually
 
 FIRST_SEED = int(os.environ.get("LAMINARMQ_SEED", "0"))
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": 100, "max.compaction.lag.ms": 100, "min.cleanable.dirty.ratio": 0}

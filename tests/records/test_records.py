@@ -6,10 +6,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import LINES
-from clusters import known_to_all
 from confluent_kafka import Consumer, Producer, TopicPartition
-from records import next_records, values
+
+from tests.harness.clusters import known_to_all
+from tests.harness.nodes import LINES
+from tests.harness.records import next_records, values
 
 # Recent, so that no check of the retention deletes the records.
 FIRST_MS = int(time.time() - 3600) * 1000

@@ -10,11 +10,12 @@ from pathlib import Path
 
 import pytest
 import zstandard
-from brokers import LINES
-from changes import closed, message, of
-from clusters import cluster
-from records import values
-from registry import Registry, record
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import LINES
+from tests.harness.records import values
+from tests.harness.registry import Registry, record
+from tests.harness.schema_tables import closed, message, of
 
 EVENTS = ['{"user": {"id": 12345678901234567890}}', '{"level":"warn"}']
 BODY = "\r\n".join(EVENTS).encode()

@@ -9,11 +9,12 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from changes import AVRO, JSON, PROTOBUF, TABLES, table
 from google.protobuf.unknown_fields import UnknownFieldSet
-from programs import ROOT
-from protos import message_class
-from registry import Registry
+
+from tests.harness.programs import ROOT
+from tests.harness.registry import Registry
+from tests.harness.schema_tables import AVRO, JSON, PROTOBUF, TABLES, table
+from tests.schemas.protos import message_class
 
 
 def verdict(backward, forward):
@@ -41,7 +42,7 @@ def compatible_pairs(node, kind):
 
 
 def java_reads(pairs, text=json.dumps):
-    directory, source = Path(os.environ["SYSTEM_TESTS_DIR"], "avro"), ROOT / "ci/system-tests/avro"
+    directory, source = Path(os.environ["SYSTEM_TESTS_DIR"], "avro"), ROOT / "tests/schemas/avro"
     copy = ["mvn", "-q", "-B", "-f", source / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={directory}"]
     subprocess.run(copy, check=True)
     lines = "".join(f"{text(reader)}\t{text(writer)}\n" for reader, writer in pairs)

@@ -1,8 +1,9 @@
 """Metadata, rules, aliases and the other settings of subjects, as Confluent's clients expect them."""
 
 import pytest
-from clusters import cluster
-from registry import Registry, body, record, reference
+
+from tests.harness.clusters import cluster
+from tests.harness.registry import Registry, body, record, reference
 
 
 @pytest.fixture

@@ -5,11 +5,12 @@ import json
 import socket
 
 import pytest
-from changes import closed, enum, message, of, opened
-from clusters import cluster
-from protos import descriptors
-from registry import Registry, body, record, reference
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.registry import Registry, body, record, reference
+from tests.harness.schema_tables import closed, enum, message, of, opened
+from tests.harness.waiting import eventually
+from tests.schemas.protos import descriptors
 
 A, B = ("a", "int"), ("b", "string", {"default": ""})
 

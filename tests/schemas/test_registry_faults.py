@@ -11,11 +11,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Node, supervised
-from clusters import cluster, healthy
-from disks import fill, small_disk
-from registry import Registry, body, record
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill, small_disk
+from tests.harness.nodes import Node, supervised
+from tests.harness.registry import Registry, body, record
+from tests.harness.waiting import eventually
 
 LOG = "topics/__laminarmq_schemas"
 KILLS, CLIENTS, SUBJECTS = 10, 20, 5

@@ -5,9 +5,10 @@ import shutil
 import subprocess
 
 import pytest
-from clusters import cluster
-from marks import slow
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.marks import slow
+from tests.harness.waiting import eventually
 
 
 def register(node, name):

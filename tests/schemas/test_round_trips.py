@@ -10,8 +10,6 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
-from brokers import kafka_settings
-from changes import closed, enum, fixed, of
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
@@ -19,8 +17,11 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import json_format
-from protos import message_class
-from registry import record
+
+from tests.harness.nodes import kafka_settings
+from tests.harness.registry import record
+from tests.harness.schema_tables import closed, enum, fixed, of
+from tests.schemas.protos import message_class
 
 RECORDS = 200
 EPOCH = datetime.fromtimestamp(0, UTC)

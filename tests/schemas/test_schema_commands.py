@@ -8,11 +8,12 @@ from decimal import Decimal
 
 import fastavro
 import pytest
-from brokers import ADMIN, Node, supervised
-from changes import closed, enum, fixed, message, of, opened
-from clusters import cluster, known_to_all
-from programs import BINARY
-from registry import Registry, record, reference
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import ADMIN, Node, supervised
+from tests.harness.programs import BINARY
+from tests.harness.registry import Registry, record, reference
+from tests.harness.schema_tables import closed, enum, fixed, message, of, opened
 
 
 def command(node, *words, **options):

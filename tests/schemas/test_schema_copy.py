@@ -7,9 +7,9 @@ import json
 import threading
 from urllib.parse import parse_qsl, urlsplit
 
-from changes import fixed
-from clusters import cluster
-from registry import Registry, body
+from tests.harness.clusters import cluster
+from tests.harness.registry import Registry, body
+from tests.harness.schema_tables import fixed
 
 PAGE_ITEMS = 2
 BROKEN = "status 500"

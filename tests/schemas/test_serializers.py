@@ -7,19 +7,20 @@ import subprocess
 from decimal import Decimal
 
 import pytest
-from brokers import ADMIN, kafka_settings
-from changes import closed, enum, of
-from clusters import cluster, known_to_all
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient, header_schema_id_serializer
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
-from programs import ROOT
-from protos import message_class
-from records import next_records
-from registry import Registry, record
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import ADMIN, kafka_settings
+from tests.harness.programs import ROOT
+from tests.harness.records import next_records
+from tests.harness.registry import Registry, record
+from tests.harness.schema_tables import closed, enum, of
+from tests.schemas.protos import message_class
 
 PRICE = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
 FILES = {
@@ -145,7 +146,7 @@ def environment(node):
 @pytest.mark.long
 def test_the_registry_client_for_kafkajs(nodes):
     modules = {"NODE_PATH": f"{os.environ['SYSTEM_TESTS_DIR']}/node_modules"}
-    command = ["node", ROOT / "ci/system-tests/tests/kafkajs.cjs", nodes[0].url, nodes[-1].url]
+    command = ["node", ROOT / "tests/schemas/kafkajs.cjs", nodes[0].url, nodes[-1].url]
     subprocess.run(command, env={**environment(nodes[0]), **modules}, check=True)
 
 

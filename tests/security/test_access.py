@@ -3,9 +3,10 @@
 import json
 
 import pytest
-from clusters import cluster, known_to_all
-from records import next_records, values
-from waiting import eventually
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.records import next_records, values
+from tests.harness.waiting import eventually
 
 
 def is_on(node):

@@ -4,11 +4,12 @@ import time
 from pathlib import Path
 
 import pytest
-from brokers import Node, supervised, wait_for_log
-from clusters import cluster
 from confluent_kafka import KafkaError, Producer
-from credentials import Certificate, Provider, key_set, oauth_flags
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Certificate, Provider, key_set, oauth_flags
+from tests.harness.nodes import Node, supervised, wait_for_log
+from tests.harness.waiting import eventually
 
 
 def kafka_error(node: Node, token: str) -> str:

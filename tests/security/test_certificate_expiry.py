@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from brokers import Node
-from clusters import cluster
-from credentials import DAY, Certificate
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import DAY, Certificate
+from tests.harness.nodes import Node
+from tests.harness.waiting import eventually
 
 
 def in_days(days: int) -> float:

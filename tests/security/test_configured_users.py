@@ -3,10 +3,11 @@
 from pathlib import Path
 
 import pytest
-from brokers import Node, supervised, wait_for_log
-from clusters import healthy
-from programs import BINARY, OLD_BINARY
-from waiting import eventually
+
+from tests.harness.clusters import healthy
+from tests.harness.nodes import Node, supervised, wait_for_log
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.waiting import eventually
 
 MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 

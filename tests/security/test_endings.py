@@ -6,14 +6,15 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import pytest
-import ways
-import wire
-from clusters import cluster, known_to_all
-from credentials import Certificate, Provider, key_set, oauth_flags
-from marks import slow
-from programs import ROOT
-from registry import Registry
-from waiting import eventually
+
+from tests.harness import wire
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.credentials import Certificate, Provider, key_set, oauth_flags
+from tests.harness.marks import slow
+from tests.harness.programs import ROOT
+from tests.harness.registry import Registry
+from tests.harness.waiting import eventually
+from tests.security import ways
 
 # Seconds until a login expires. If the machine needs longer to begin all ways, the test starts again with the next one.
 LIFETIMES = (3, 8, 20)

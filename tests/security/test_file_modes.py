@@ -7,12 +7,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from backups import Backup, recover
-from brokers import Node
-from clusters import cluster
-from marks import slow
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.backups import Backup, recover
+from tests.harness.clusters import cluster
+from tests.harness.marks import slow
+from tests.harness.nodes import Node
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 RECORD = "card-number-4711"
 OTHER_USER = 65534

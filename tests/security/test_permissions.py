@@ -1,9 +1,10 @@
 """The operations that a caller may perform."""
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster
-from rights import SHOP, grant
+
+from tests.harness.clusters import cluster
+from tests.harness.nodes import ADMIN
+from tests.harness.rights import SHOP, grant
 
 ALL = {"read", "write", "create", "delete", "delete_records", "alter", "describe", "describe_configs", "alter_configs"}
 

@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 BROKER, NODE, STRANGER, PRIVATE = "203.0.113.1", "203.0.113.2", "203.0.113.9", "10.77.0.2"
 # Each port responds to its request. The port for nodes does so with a rejection of the invalid hello.

@@ -7,13 +7,14 @@ import contextlib
 import ssl
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster, healthy, known_to_all
-from credentials import Certificate, Provider, key_set, oauth_flags
-from marks import slow
-from mirrors import Pair
-from rights import grant
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.credentials import Certificate, Provider, key_set, oauth_flags
+from tests.harness.marks import slow
+from tests.harness.mirrors import Pair
+from tests.harness.nodes import ADMIN
+from tests.harness.rights import grant
+from tests.harness.waiting import eventually
 
 # The access of `leaver` is removed. That of `stayer` shows that nothing else causes the rejections.
 USERS = ("leaver", "stayer")

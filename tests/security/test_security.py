@@ -4,12 +4,13 @@ import json
 import re
 
 import pytest
-from brokers import ADMIN
-from clusters import cluster, healthy, known_to_all
-from credentials import Certificate
-from records import next_records, values
-from registry import Registry
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.credentials import Certificate
+from tests.harness.nodes import ADMIN
+from tests.harness.records import next_records, values
+from tests.harness.registry import Registry
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture(scope="module")

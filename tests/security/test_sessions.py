@@ -3,11 +3,12 @@
 from pathlib import Path
 
 import pytest
-from brokers import Node
-from clusters import cluster, healthy
-from disks import fill, small_disk
-from programs import BINARY, OLD_BINARY
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill, small_disk
+from tests.harness.nodes import Node
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.waiting import eventually
 
 SHOP = ("shop", "secret")
 

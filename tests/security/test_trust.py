@@ -9,11 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from clusters import cluster
-from credentials import Certificate, Provider, key_set, oauth_flags
-from marks import slow
-from programs import ROOT
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Certificate, Provider, key_set, oauth_flags
+from tests.harness.marks import slow
+from tests.harness.programs import ROOT
+from tests.harness.waiting import eventually
 
 
 @contextlib.contextmanager

@@ -3,8 +3,8 @@
 from pathlib import Path
 from urllib.parse import quote
 
-from brokers import ADMIN
-from clusters import cluster
+from tests.harness.clusters import cluster
+from tests.harness.nodes import ADMIN
 
 
 def test_last_administrator_stays_and_each_new_user_can_log_in(tmp_path: Path) -> None:

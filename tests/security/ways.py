@@ -10,9 +10,9 @@ import json
 import ssl
 import threading
 
-import wire
-from records import next_records, values
-from registry import body
+from tests.harness import wire
+from tests.harness.records import next_records, values
+from tests.harness.registry import body
 
 # Instead of a status: the broker has closed the connection, or rejected its handshake.
 CLOSED = "closed"

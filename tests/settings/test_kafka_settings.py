@@ -6,13 +6,14 @@ import socket
 import subprocess
 
 import pytest
-from brokers import Node, kafka_settings, supervised
-from clusters import healthy, known_to_all
 from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AdminClient
-from programs import BINARY
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import healthy, known_to_all
+from tests.harness.nodes import Node, kafka_settings, supervised
+from tests.harness.programs import BINARY
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 SECRET = "hunter2"
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"

@@ -5,11 +5,12 @@ import subprocess
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from brokers import serve
-from clusters import cluster, healthy
-from disks import fill, small_disk
-from programs import BINARY
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill, small_disk
+from tests.harness.nodes import serve
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 
 @pytest.fixture

@@ -8,16 +8,17 @@ import time
 from pathlib import Path
 
 import pytest
-import wire
-from backups import Backup
-from brokers import Node, kafka_settings, supervised, wait_for_log
-from clusters import cluster, healthy
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from disks import fill, small_disk
-from marks import slow
-from records import values
-from tiered_topics import (
+
+from tests.harness import wire
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import fill, small_disk
+from tests.harness.marks import slow
+from tests.harness.nodes import Node, kafka_settings, supervised, wait_for_log
+from tests.harness.records import values
+from tests.harness.tiered_topics import (
     EARLIEST,
     EARLIEST_LOCAL,
     EARLIEST_PENDING_UPLOAD,
@@ -49,7 +50,7 @@ from tiered_topics import (
     tiered_node,
     write,
 )
-from waiting import eventually
+from tests.harness.waiting import eventually
 
 EVICTED = {**TIERED, "local.retention.bytes": "1"}
 HOUR_MS = 3_600_000

@@ -6,17 +6,18 @@ import secrets
 import shutil
 
 import pytest
-import wire
-from backups import Backup, restored, use_s3
-from brokers import kafka_settings
-from clusters import cluster, healthy
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from disks import small_disk
-from faulty_s3 import error, faulty_s3
-from marks import slow
-from mirrors import Pair
-from tiered_topics import (
+
+from tests.harness import wire
+from tests.harness.backups import Backup, restored, use_s3
+from tests.harness.clusters import cluster, healthy
+from tests.harness.disks import small_disk
+from tests.harness.faulty_s3 import error, faulty_s3
+from tests.harness.marks import slow
+from tests.harness.mirrors import Pair
+from tests.harness.nodes import kafka_settings
+from tests.harness.tiered_topics import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
     LATEST,
@@ -38,7 +39,7 @@ from tiered_topics import (
     segments_of,
     write,
 )
-from waiting import eventually
+from tests.harness.waiting import eventually
 
 TOPIC = "events"
 PARTITION = f"data/topics/{TOPIC}-0"

@@ -6,13 +6,14 @@ import threading
 import time
 
 import pytest
-from backups import Backup, use_s3
-from brokers import kafka_settings
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Producer
-from faulty_s3 import error, faulty_s3
-from tiered_topics import EARLIEST_LOCAL, TIERED, is_run, offset, partly_evicted, read, read_values, write
-from waiting import eventually
+
+from tests.harness.backups import Backup, use_s3
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.faulty_s3 import error, faulty_s3
+from tests.harness.nodes import kafka_settings
+from tests.harness.tiered_topics import EARLIEST_LOCAL, TIERED, is_run, offset, partly_evicted, read, read_values, write
+from tests.harness.waiting import eventually
 
 TOPIC = "events"
 

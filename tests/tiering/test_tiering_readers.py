@@ -5,14 +5,15 @@ import json
 import random
 
 import pytest
-from backups import Backup
-from brokers import kafka_settings
-from clusters import cluster
 from confluent_kafka import AcknowledgeType, ShareConsumer
-from marks import slow
-from mirrors import Pair
-from records import values
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster
+from tests.harness.marks import slow
+from tests.harness.mirrors import Pair
+from tests.harness.nodes import kafka_settings
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORDS = "topics/t/records"

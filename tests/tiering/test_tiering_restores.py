@@ -5,15 +5,16 @@ import secrets
 import shutil
 
 import pytest
-from backups import Backup, recover, restored, use_s3
-from brokers import ask, kafka_settings
-from clusters import cluster, healthy, known_to_all, metadata_leader
 from confluent_kafka import Producer, ShareConsumer
-from faulty_s3 import error, faulty_s3
-from marks import slow
-from records import commit, committed, contents, send, transactional, values, write
-from tiered_topics import evictable_bytes
-from waiting import eventually
+
+from tests.harness.backups import Backup, recover, restored, use_s3
+from tests.harness.clusters import cluster, healthy, known_to_all, metadata_leader
+from tests.harness.faulty_s3 import error, faulty_s3
+from tests.harness.marks import slow
+from tests.harness.nodes import ask, kafka_settings
+from tests.harness.records import commit, committed, contents, send, transactional, values, write
+from tests.harness.tiered_topics import evictable_bytes
+from tests.harness.waiting import eventually
 
 TIERED = {"remote.storage.enable": "true", "segment.bytes": str(1 << 20), "local.retention.bytes": "1"}
 RECORD_BYTES = 100_000

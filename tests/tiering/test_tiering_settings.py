@@ -5,14 +5,15 @@ import re
 import secrets
 
 import pytest
-from backups import Backup
-from brokers import kafka_settings
-from clusters import cluster, known_to_all
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
-from disks import small_disk
-from tiered_topics import ENABLE, MIB, RECORDS, create_evicted_topic, partly_evicted
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.disks import small_disk
+from tests.harness.nodes import kafka_settings
+from tests.harness.tiered_topics import ENABLE, MIB, RECORDS, create_evicted_topic, partly_evicted
+from tests.harness.waiting import eventually
 
 CONSENT = "remote.log.delete.on.disable"
 

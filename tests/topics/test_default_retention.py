@@ -1,10 +1,11 @@
 """A longer default retention reaches the topics that took theirs from the default, and no shorter one does."""
 
 import pytest
-from brokers import Node, wait_for_log
-from clusters import cluster, known_to_all
-from programs import BINARY, OLD_BINARY
-from waiting import eventually
+
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import Node, wait_for_log
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.waiting import eventually
 
 DAY_MS = 86_400_000
 UNFINALIZED = ["--finalize-upgrade-delay", "none"]

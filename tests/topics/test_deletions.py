@@ -10,17 +10,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import pytest
-from backups import Backup, restored
-from brokers import Node
-from browser import console_of
-from clusters import cluster, known_to_all
 from playwright.sync_api import expect
-from queues import Queue
-from scenes import HOUR_MS, corrupt_records, weekend_passes
-from terminal import QUESTION, on_terminal
-from tiered_topics import ENABLE, create_evicted_topic, now_ms
-from tiered_topics import RECORDS as EVICTED
-from waiting import eventually
+
+from tests.harness.backups import Backup, restored
+from tests.harness.browser import console_of
+from tests.harness.clusters import cluster, known_to_all
+from tests.harness.nodes import Node
+from tests.harness.queues import Queue
+from tests.harness.scenes import HOUR_MS, corrupt_records, weekend_passes
+from tests.harness.terminal import QUESTION, on_terminal
+from tests.harness.tiered_topics import ENABLE, create_evicted_topic, now_ms
+from tests.harness.tiered_topics import RECORDS as EVICTED
+from tests.harness.waiting import eventually
 
 NAME = "ledger"
 TOPIC, QUEUE, CONFIGS = f"topics/{NAME}", f"queues/{NAME}", f"topics/{NAME}/configs"

@@ -1,11 +1,12 @@
 """The health, the retention and the traits of topics."""
 
 import pytest
-from backups import Backup
-from clusters import cluster
-from rights import SHOP, grant
-from scenes import create_fragile_topics
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster
+from tests.harness.rights import SHOP, grant
+from tests.harness.scenes import create_fragile_topics
+from tests.harness.waiting import eventually
 
 IN_SYNC = {"leaderless": 0, "below_min_in_sync": 0, "under_replicated": 0}
 

@@ -3,9 +3,10 @@
 import re
 
 import pytest
-from clusters import cluster
-from queues import Queue
-from terminal import on_terminal
+
+from tests.harness.clusters import cluster
+from tests.harness.queues import Queue
+from tests.harness.terminal import on_terminal
 
 OUTDATED = (409, "plan_outdated")
 MALFORMED = (400, "malformed_request")

@@ -1,6 +1,6 @@
 """Freezes the data directories and the backups of a release, for tests/fixtures. Needs GNU tar and GNU cp.
 
-    LAMINARMQ_BIN=FILE "$(ci/clients/run --python)" ci/system-tests/tests/freeze.py COMMIT LEVEL
+    LAMINARMQ_BIN=FILE "$(ci/clients/run --python)" -m tests.upgrades.freeze COMMIT LEVEL
 
 LEVEL is the highest feature level of that binary. A manifest has only what was sent and acknowledged, never what was read back.
 """
@@ -18,14 +18,15 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from backups import Backup
-from brokers import ADMIN, Node, kafka_settings
-from clusters import cluster
 from confluent_kafka import Consumer, Producer, TopicPartition, admin
-from programs import BINARY, ROOT
-from queues import Queue
-from registry import Registry, body, record
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster
+from tests.harness.nodes import ADMIN, Node, kafka_settings
+from tests.harness.programs import BINARY, ROOT
+from tests.harness.queues import Queue
+from tests.harness.registry import Registry, body, record
+from tests.harness.waiting import eventually
 
 WAIT_SECONDS = 90
 YEAR_SECONDS = 365 * 86_400

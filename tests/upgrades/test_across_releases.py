@@ -6,15 +6,15 @@ OLD_BIN names the binary of the previous release. Without it, the nodes are only
 import json
 import subprocess
 
-import mirrors
 import pytest
-import tiered_topics
-from backups import Backup
-from clusters import cluster, healthy, known_to_all
-from programs import BINARY, OLD_BINARY
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness import mirrors, tiered_topics
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 DAY_SECONDS = 86_400
 # These records fill more than one segment.

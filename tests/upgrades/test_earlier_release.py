@@ -10,13 +10,14 @@ import signal
 import subprocess
 
 import pytest
-from backups import Backup
-from brokers import Node, supervised
-from clusters import cluster, healthy, known_to_all
-from programs import BINARY, OLD_BINARY
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.backups import Backup
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.nodes import Node, supervised
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
 
 DAY_SECONDS = 86_400
 PARTITIONS = 12

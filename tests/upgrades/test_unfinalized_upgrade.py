@@ -7,9 +7,10 @@ import json
 from pathlib import Path
 
 import pytest
-from clusters import cluster, healthy
-from programs import BINARY, OLD_BINARY
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.waiting import eventually
 
 
 @pytest.mark.slow

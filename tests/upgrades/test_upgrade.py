@@ -4,14 +4,15 @@ OLD_BIN names the binary of the previous release. Without it, the nodes are only
 """
 
 import pytest
-from brokers import kafka_settings
-from changes import TABLES, table
-from clusters import cluster, healthy, known_to_all
 from confluent_kafka import Consumer, Producer
-from programs import BINARY, OLD_BINARY
-from records import values
-from registry import Registry, body, record
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.nodes import kafka_settings
+from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.records import values
+from tests.harness.registry import Registry, body, record
+from tests.harness.schema_tables import TABLES, table
+from tests.harness.waiting import eventually
 
 WAIT_SECONDS = 60
 

@@ -6,8 +6,8 @@ import time
 
 from confluent_kafka import KafkaException
 
-from whole_system.ledger import Finding
-from whole_system.system import Refused
+from tests.whole_system.ledger import Finding
+from tests.whole_system.system import Refused
 
 QUEUE = "jobs"
 

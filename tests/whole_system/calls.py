@@ -3,10 +3,10 @@
 import collections
 import time
 
-from whole_system.application import Application
-from whole_system.ledger import require
-from whole_system.system import persistently
-from whole_system.ticks import accept
+from tests.whole_system.application import Application
+from tests.whole_system.ledger import require
+from tests.whole_system.system import persistently
+from tests.whole_system.ticks import accept
 
 QUEUE = "calls"
 # Deliveries in a second, and the number that the queue saves up.

@@ -14,8 +14,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from whole_system.expert import schedule as expert
-from whole_system.newcomer import schedule as newcomer
+from tests.whole_system.expert import schedule as expert
+from tests.whole_system.newcomer import schedule as newcomer
 
 KINDS = {"expert": expert.Schedule, "newcomer": newcomer.Schedule}
 
@@ -24,7 +24,7 @@ def run_life(kind, seed, directory):
     """Returns whether it has passed, and the number of rounds that it has begun."""
     directory.mkdir()
     namespace = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount"]
-    command = [*namespace, sys.executable, "-B", "-m", f"whole_system.{kind}.life", str(seed), directory]
+    command = [*namespace, sys.executable, "-B", "-m", f"tests.whole_system.{kind}.life", str(seed), directory]
     options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "start_new_session": True}
     rounds = 0
     with subprocess.Popen(command, **options) as life, open(directory / "rounds.log", "w") as log:

@@ -7,8 +7,8 @@ import shlex
 import threading
 import time
 
-from whole_system.ledger import Finding, require
-from whole_system.system import Refused
+from tests.whole_system.ledger import Finding, require
+from tests.whole_system.system import Refused
 
 # The seconds after which the operator runs the command that health prints, and after which it is a finding.
 REMEDY_AFTER, RECOVERY_LIMIT = 25, 120

@@ -7,11 +7,11 @@ import time
 import traceback
 from pathlib import Path
 
-from whole_system.application import QUEUE
-from whole_system.health import Watch
-from whole_system.ledger import Finding, Ledger, require
-from whole_system.reading import read_topic
-from whole_system.system import Refused
+from tests.whole_system.application import QUEUE
+from tests.whole_system.health import Watch
+from tests.whole_system.ledger import Finding, Ledger, require
+from tests.whole_system.reading import read_topic
+from tests.whole_system.system import Refused
 
 
 class Life:

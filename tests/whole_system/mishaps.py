@@ -7,10 +7,8 @@ import struct
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-import neighbours
-import wire
-
-from whole_system.system import FAST_LINK, SHOP, Refused
+from tests.harness import neighbours, wire
+from tests.whole_system.system import FAST_LINK, SHOP, Refused
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 

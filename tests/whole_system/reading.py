@@ -5,7 +5,7 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, TopicPartition
 
-from whole_system.system import Refused
+from tests.whole_system.system import Refused
 
 SETTINGS = {"group.id": "checker", "enable.auto.commit": False, "check.crcs": True, "enable.partition.eof": True}
 

@@ -9,11 +9,11 @@ import secrets
 import subprocess
 import time
 
-from brokers import ADMIN, Node
-from faulty_s3 import error, faulty_s3
-from neighbours import SlowLink
-from programs import BINARY
-from waiting import eventually
+from tests.harness.faulty_s3 import error, faulty_s3
+from tests.harness.neighbours import SlowLink
+from tests.harness.nodes import ADMIN, Node
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
 
 SHOP = ("shop", "the password of shop")
 DISK = "size=256m"

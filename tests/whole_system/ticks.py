@@ -3,11 +3,10 @@
 import time
 from dataclasses import dataclass
 
-from waiting import eventually
-
-from whole_system.application import Application
-from whole_system.ledger import require
-from whole_system.system import persistently
+from tests.harness.waiting import eventually
+from tests.whole_system.application import Application
+from tests.whole_system.ledger import require
+from tests.whole_system.system import persistently
 
 QUEUE, SCHEDULE = "ticks", "tick"
 PATH = f"queues/{QUEUE}/schedules/{SCHEDULE}"

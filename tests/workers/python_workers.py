@@ -11,7 +11,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from waiting import eventually
+from tests.harness.waiting import eventually
 
 
 def letter(queue):

@@ -10,16 +10,17 @@ from urllib.parse import quote
 
 import laminarmq_celery
 import pytest
-from brokers import ADMIN, reserved_port
 from celery import Celery, chain, group, signals
-from clusters import cluster
-from credentials import Certificate
 from kombu import Exchange
 from kombu import Queue as CeleryQueue
 from kombu.exceptions import OperationalError
-from python_workers import Relay, letter, lines, python
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Certificate
+from tests.harness.nodes import ADMIN, reserved_port
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
+from tests.workers.python_workers import Relay, letter, lines, python
 
 slow = pytest.mark.slow
 

@@ -9,9 +9,10 @@ import dramatiq
 import pytest
 from dramatiq.middleware import Pipelines, Retries
 from laminarmq_dramatiq import LaminarmqBroker
-from python_workers import Relay, letter, python
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
+from tests.workers.python_workers import Relay, letter, python
 
 
 @pytest.fixture(autouse=True)

@@ -5,11 +5,12 @@ import shutil
 import subprocess
 
 import pytest
-from brokers import ADMIN, reserved_port
-from clusters import cluster
-from credentials import Certificate, Provider, key_set, oauth_flags
-from programs import ROOT
-from queues import Queue
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Certificate, Provider, key_set, oauth_flags
+from tests.harness.nodes import ADMIN, reserved_port
+from tests.harness.programs import ROOT
+from tests.harness.queues import Queue
 
 PACKAGE = ROOT / "workers/node"
 PROGRAM = """

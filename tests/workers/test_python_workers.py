@@ -12,14 +12,15 @@ from queue import SimpleQueue
 from urllib.parse import parse_qs, quote, urlsplit
 
 import pytest
-from brokers import ADMIN, reserved_port
-from clusters import cluster
-from credentials import Certificate
 from laminarmq_worker import BrokerError, Client, ConfigurationError, Postpone, Reject, TlsError, UnavailableError, Worker
-from python_workers import Relay, letter, python, running
-from queues import Queue
-from records import values
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.credentials import Certificate
+from tests.harness.nodes import ADMIN, reserved_port
+from tests.harness.queues import Queue
+from tests.harness.records import values
+from tests.harness.waiting import eventually
+from tests.workers.python_workers import Relay, letter, python, running
 
 
 @pytest.fixture(autouse=True)

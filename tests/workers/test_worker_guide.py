@@ -9,10 +9,11 @@ import subprocess
 import sys
 
 import pytest
-from clusters import cluster
-from programs import ROOT
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.clusters import cluster
+from tests.harness.programs import ROOT
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 pytestmark = pytest.mark.long
 

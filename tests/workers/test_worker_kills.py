@@ -9,9 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from clusters import cluster, healthy
-from queues import Queue
-from waiting import eventually
+
+from tests.harness.clusters import cluster, healthy
+from tests.harness.queues import Queue
+from tests.harness.waiting import eventually
 
 APPS = Path(__file__).with_name("job_apps")
 PYTHON = [sys.executable, "-m"]

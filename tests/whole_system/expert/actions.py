@@ -4,13 +4,13 @@ import json
 import shutil
 import time
 
-from whole_system import calls, ticks
-from whole_system import ledger as checks
-from whole_system.application import QUEUE
-from whole_system.expert.system import MAX_LAG, MIRRORED
-from whole_system.ledger import Topic
-from whole_system.reading import read_topic
-from whole_system.system import SHOP, Member, Refused, persistently
+from tests.whole_system import calls, ticks
+from tests.whole_system import ledger as checks
+from tests.whole_system.application import QUEUE
+from tests.whole_system.expert.system import MAX_LAG, MIRRORED
+from tests.whole_system.ledger import Topic
+from tests.whole_system.reading import read_topic
+from tests.whole_system.system import SHOP, Member, Refused, persistently
 
 CLERK = ("clerk", "the password of clerk")
 SEGMENT = "segment.bytes=1MiB"

@@ -6,12 +6,12 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from whole_system.application import QUEUE, Application, Growth, last_point
-from whole_system.calls import Calls
-from whole_system.ledger import check_delivery, require
-from whole_system.reading import name_of
-from whole_system.system import SHOP, Refused
-from whole_system.ticks import Ticks
+from tests.whole_system.application import QUEUE, Application, Growth, last_point
+from tests.whole_system.calls import Calls
+from tests.whole_system.ledger import check_delivery, require
+from tests.whole_system.reading import name_of
+from tests.whole_system.system import SHOP, Refused
+from tests.whole_system.ticks import Ticks
 
 GROUP = "billing"
 JSON = {"Content-Type": "application/json"}

@@ -1,19 +1,19 @@
-"""The rounds of the expert, who acts during a mishap: `python -m whole_system.expert.life SEED DIRECTORY`."""
+"""The rounds of the expert, who acts during a mishap: `python -m tests.whole_system.expert.life SEED DIRECTORY`."""
 
 import contextlib
 import random
 import time
 
-from whole_system import mishaps, ticks
-from whole_system.application import QUEUE
-from whole_system.expert import actions
-from whole_system.expert.applications import GROUP, create_applications
-from whole_system.expert.schedule import Schedule
-from whole_system.expert.system import ExpertSystem
-from whole_system.ledger import check_compacted, check_records, check_transactions, require
-from whole_system.life import Life, attempt, main
-from whole_system.reading import name_of, read_messages, read_topic
-from whole_system.system import persistently
+from tests.whole_system import mishaps, ticks
+from tests.whole_system.application import QUEUE
+from tests.whole_system.expert import actions
+from tests.whole_system.expert.applications import GROUP, create_applications
+from tests.whole_system.expert.schedule import Schedule
+from tests.whole_system.expert.system import ExpertSystem
+from tests.whole_system.ledger import check_compacted, check_records, check_transactions, require
+from tests.whole_system.life import Life, attempt, main
+from tests.whole_system.reading import name_of, read_messages, read_topic
+from tests.whole_system.system import persistently
 
 
 class ExpertLife(Life):

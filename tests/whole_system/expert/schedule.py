@@ -2,7 +2,7 @@
 
 import random
 
-from whole_system import schedule
+from tests.whole_system import schedule
 
 ROUNDS = 5
 ACTIONS = ["trim", "purge", "cancel", "add_partitions", "recreate_topic", "revoke_right", "restore_topic"]

@@ -2,10 +2,9 @@
 
 import subprocess
 
-from brokers import ADMIN, kafka_settings
-from programs import BINARY
-
-from whole_system.system import SHOP, Cluster, System
+from tests.harness.nodes import ADMIN, kafka_settings
+from tests.harness.programs import BINARY
+from tests.whole_system.system import SHOP, Cluster, System
 
 FLAGS = ["--memory", "128MiB", "--group-initial-rebalance-delay", "0s", "--backup-interval", "10s"]
 MIRRORED = ["events", "payments", "state", "archive", "clicks", "scratch", "jobs", "dlq.jobs"]

@@ -7,11 +7,11 @@ import time
 
 from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaError
-from programs import BINARY
 
-from whole_system.application import QUEUE, Application
-from whole_system.ledger import check_delivery, require
-from whole_system.system import Refused, run_program
+from tests.harness.programs import BINARY
+from tests.whole_system.application import QUEUE, Application
+from tests.whole_system.ledger import check_delivery, require
+from tests.whole_system.system import Refused, run_program
 
 
 class Client(Application):

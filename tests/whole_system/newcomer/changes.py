@@ -3,16 +3,15 @@
 import shlex
 import time
 
-from brokers import LINES
-from programs import BINARY
-from waiting import eventually
-
-from whole_system import calls, ticks
-from whole_system.application import QUEUE, Growth, last_point
-from whole_system.health import commands_of
-from whole_system.newcomer.applications import PythonProducer
-from whole_system.newcomer.system import NewcomerMember
-from whole_system.system import SHOP, persistently
+from tests.harness.nodes import LINES
+from tests.harness.programs import BINARY
+from tests.harness.waiting import eventually
+from tests.whole_system import calls, ticks
+from tests.whole_system.application import QUEUE, Growth, last_point
+from tests.whole_system.health import commands_of
+from tests.whole_system.newcomer.applications import PythonProducer
+from tests.whole_system.newcomer.system import NewcomerMember
+from tests.whole_system.system import SHOP, persistently
 
 DAY_MS = 86_400_000
 # In seconds: the time that the operator gets for one command or one restart, and the interval of retention.

@@ -1,19 +1,19 @@
-"""The rounds of the newcomer, a change and then a mishap: `python -m whole_system.newcomer.life SEED DIRECTORY`."""
+"""The rounds of the newcomer, a change and then a mishap: `python -m tests.whole_system.newcomer.life SEED DIRECTORY`."""
 
 import contextlib
 import logging
 import random
 import time
 
-from whole_system import ticks
-from whole_system.application import QUEUE
-from whole_system.ledger import Topic, check_acknowledged, check_records
-from whole_system.life import Life, main
-from whole_system.newcomer import changes, mishaps
-from whole_system.newcomer.applications import READERS, WRITERS, Client
-from whole_system.newcomer.schedule import Schedule
-from whole_system.newcomer.system import NewcomerSystem
-from whole_system.reading import read_topic
+from tests.whole_system import ticks
+from tests.whole_system.application import QUEUE
+from tests.whole_system.ledger import Topic, check_acknowledged, check_records
+from tests.whole_system.life import Life, main
+from tests.whole_system.newcomer import changes, mishaps
+from tests.whole_system.newcomer.applications import READERS, WRITERS, Client
+from tests.whole_system.newcomer.schedule import Schedule
+from tests.whole_system.newcomer.system import NewcomerSystem
+from tests.whole_system.reading import read_topic
 
 ORDER_PARTITIONS = 3
 LOG_FORMAT = "%(asctime)s %(threadName)s %(message)s"

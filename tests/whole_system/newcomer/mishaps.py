@@ -5,9 +5,9 @@ import shutil
 import signal
 import time
 
-from whole_system import mishaps, ticks
-from whole_system.application import QUEUE
-from whole_system.system import persistently
+from tests.whole_system import mishaps, ticks
+from tests.whole_system.application import QUEUE
+from tests.whole_system.system import persistently
 
 
 @contextlib.contextmanager

@@ -2,7 +2,7 @@
 
 import random
 
-from whole_system import schedule
+from tests.whole_system import schedule
 
 CHANGES = ["grow", "upgrade", "secure", "back_up", "add_partitions", "raise_retention"]
 LAST_CHANGE = "shrink"

@@ -3,9 +3,8 @@
 import http.client
 import ssl
 
-from programs import OLD_BINARY
-
-from whole_system.system import Cluster, Member, Refused, System
+from tests.harness.programs import OLD_BINARY
+from tests.whole_system.system import Cluster, Member, Refused, System
 
 
 class NewcomerMember(Member):

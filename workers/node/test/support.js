@@ -1,4 +1,4 @@
-/** What the tests share. ci/system-tests/tests/test_node_workers.py starts their brokers. */
+/** What the tests share. tests/workers/test_node_workers.py starts their brokers. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";

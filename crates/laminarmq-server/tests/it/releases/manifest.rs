@@ -1,4 +1,4 @@
-//! The `manifest.json` of a fixture: what `ci/system-tests/tests/freeze.py` has sent, and the release has acknowledged.
+//! The `manifest.json` of a fixture: what `tests/upgrades/freeze.py` has sent, and the release has acknowledged.
 
 use std::collections::BTreeMap;
 

@@ -66,7 +66,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Authority(AuthorityRequest::Rotate { .. } | AuthorityRequest::Activate { .. }) => {
             (Alter, Cluster)
         }
-        // What each needs before it looks at the queue. `ci/system-tests` tests the further rights.
+        // What each needs before it looks at the queue. `tests/queues` tests the further rights.
         Request::Queue(QueueRequest::On(_, action)) => match action {
             QueueAction::Create(_) => (Operation::Create, Topic),
             QueueAction::Find

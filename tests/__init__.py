@@ -1,0 +1,1 @@
+"""The system tests. README.md says where a test goes."""

@@ -1,0 +1,1 @@
+"""Health, `apply`, and what the command line and the HTTP API have in common."""

@@ -1,0 +1,1 @@
+"""Full disks, lost files and power losses."""

@@ -1,0 +1,1 @@
+"""Large requests and slow clients."""

@@ -1,0 +1,1 @@
+"""Topics: their retention, their plans and their deletion."""
