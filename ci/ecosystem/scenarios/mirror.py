@@ -17,7 +17,8 @@ CONFIGS = {
     "min.compaction.lag.ms": 1000, "min.insync.replicas": 2, "preallocate": "true", "remote.log.copy.disable": "true",
     "remote.log.delete.on.disable": "true", "remote.storage.enable": "false", "retention.bytes": 9_000_000,
     "retention.ms": 9_000_000, "segment.bytes": 2_000_000, "segment.index.bytes": 1_000_000, "segment.jitter.ms": 1000,
-    "segment.ms": 9_000_000, "unclean.leader.election.enable": "true"}
+    "segment.ms": 9_000_000, "unclean.leader.election.enable": "true", "errors.deadletterqueue.group.enable": "false",
+    "max.decompressed.message.bytes": 4_000_000, "remote.copy.lag.bytes": 1000, "remote.copy.lag.ms": 1000}
 SETTINGS = """
 clusters=there,here
 there.bootstrap.servers={there}

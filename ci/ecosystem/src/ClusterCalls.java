@@ -69,6 +69,7 @@ final class ClusterCalls {
         call("updateFeatures unknown", () -> admin.updateFeatures(Map.of("no.such.feature",
             new FeatureUpdate((short) 1, FeatureUpdate.UpgradeType.UPGRADE)), new org.apache.kafka.clients.admin.UpdateFeaturesOptions()).all().get());
         call("unregisterBroker unknown", () -> admin.unregisterBroker(9).all().get());
+        call("unregisterController unknown", () -> admin.unregisterController(9).all().get());
         Uuid directory = new Uuid(7, 7);
         call("addRaftVoter", () -> admin.addRaftVoter(9, directory,
             Set.of(new RaftVoterEndpoint("CONTROLLER", "127.0.0.1", 1))).all().get());

@@ -1,7 +1,7 @@
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** The topic settings of Kafka 4.3 with their defaults, and another valid value of each. */
+/** The topic settings of Kafka 4.4 with their defaults, and another valid value of each. */
 final class TopicSettings {
     private static final String[][] TABLE = {
         {"cleanup.policy", "delete", "compact"},
@@ -10,6 +10,7 @@ final class TopicSettings {
         {"compression.type", "producer", "gzip"},
         {"compression.zstd.level", "3", "5"},
         {"delete.retention.ms", "86400000", "1000"},
+        {"errors.deadletterqueue.group.enable", "false", "true"},
         {"file.delete.delay.ms", "60000", "1000"},
         {"flush.messages", "9223372036854775807", "1"},
         {"flush.ms", "9223372036854775807", "1000"},
@@ -19,6 +20,7 @@ final class TopicSettings {
         {"local.retention.bytes", "-2", "-1"},
         {"local.retention.ms", "-2", "-1"},
         {"max.compaction.lag.ms", "9223372036854775807", "100000"},
+        {"max.decompressed.message.bytes", "2147483639", "2000000"},
         {"max.message.bytes", "1048588", "2000"},
         {"message.timestamp.after.max.ms", "3600000", "1000"},
         {"message.timestamp.before.max.ms", "9223372036854775807", "1000"},
@@ -27,6 +29,8 @@ final class TopicSettings {
         {"min.compaction.lag.ms", "0", "1000"},
         {"min.insync.replicas", "1", "2"},
         {"preallocate", "false", "true"},
+        {"remote.copy.lag.bytes", "-1", "1000000"},
+        {"remote.copy.lag.ms", "0", "1000"},
         {"remote.log.copy.disable", "false", "true"},
         {"remote.log.delete.on.disable", "false", "true"},
         {"remote.storage.enable", "false", "true"},
