@@ -15,10 +15,11 @@ import systems
 from loads import Load
 from processes import ROOT, Failed, eventually, free_address, run
 from rounds import Figures
-from systems import JAVA, NATS_MODULES, PEERS, System, need
+from systems import JAVA, PEERS, System, install_nats_program, need
 
 GENERATOR = f"{PEERS}/jobs"
 CELERY_PACKAGES, CELERY_PREFIX = ["celery[redis]==5.7.0"], f"{PEERS}/celery"
+RABBITMQ_VERSION, REDIS_VERSION = "4.2.5", "8.8.0"
 # The settings of the servers: one node, which syncs if it does so by default.
 DEFAULTS = Load("queues", sync=True, defaults=True)
 # Accepted jobs stay in a log. This deletes them, so that a warm-up cannot fill the disk.
@@ -150,7 +151,7 @@ class Kafka(QueueSystem, systems.Kafka):
         # Its retention also deletes unfinished jobs, so it goes by a size that those never reach.
         retention = ["-c", "retention.bytes=256MiB", "-c", "segment.bytes=64MiB"]
         eventually(lambda: self.command("topic", "create", name, "-p", 1, "-r", 1, *retention))
-        tool = [*JAVA, "-XX:TieredStopAtLevel=1", "kafka.admin.ConfigCommand", "--bootstrap-server", self.address]
+        tool = [*JAVA, "-XX:TieredStopAtLevel=1", "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", self.address]
         run(*tool, "--alter", "--group", name, "--add-config", "share.auto.offset.reset=earliest")
 
 
@@ -160,8 +161,11 @@ class Nats(QueueSystem):
 
     @staticmethod
     def install() -> None:
-        if not os.path.exists(f"{PEERS}/nats-server"):
-            subprocess.run(["go", "install", NATS_MODULES["nats-server"]], env={**os.environ, "GOBIN": PEERS}, check=True)
+        install_nats_program("nats-server")
+
+    @staticmethod
+    def release() -> str:
+        return systems.Nats.release()
 
     def start(self) -> None:
         self.address = address = free_address()
@@ -181,7 +185,11 @@ class RabbitMq(QueueSystem):
 
     @staticmethod
     def install() -> str:
-        return conda_programs("rabbitmq", "rabbitmq-server=4.2.5")
+        return conda_programs("rabbitmq", f"rabbitmq-server={RABBITMQ_VERSION}")
+
+    @staticmethod
+    def release() -> str:
+        return f"RabbitMQ {RABBITMQ_VERSION}"
 
     def start(self) -> None:
         self.address = address = free_address()
@@ -217,7 +225,11 @@ class Redis(QueueSystem):
 
     @staticmethod
     def install() -> str:
-        return conda_programs("redis", "redis-server=8.8.0")
+        return conda_programs("redis", f"redis-server={REDIS_VERSION}")
+
+    @staticmethod
+    def release() -> str:
+        return f"Redis {REDIS_VERSION}"
 
     def start(self) -> None:
         self.address = address = free_address()

@@ -17,7 +17,7 @@ from loads import STORED_RECORDS, Load
 from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_address, run
 
 PEERS = f"{TARGET}/peers"
-NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.3", "nats": "github.com/nats-io/natscli/nats@v0.5.0"}
+NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.4", "nats": "github.com/nats-io/natscli/nats@v0.5.1"}
 PERCENTILES = ("p50", "p99", "p99.9")
 JAVA = ["java", "-cp", f"{PEERS}/lib/*", f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
 # A topic is replaced after this many bytes of values, so that a warm-up cannot fill the disk.
@@ -32,6 +32,15 @@ def need(program, package):
         raise Failed(f"{program} is missing: install {package}, or select other systems with --systems")
 
 
+def install_nats_program(program: str) -> None:
+    """Replaces a program that was built from another version."""
+    module, installed = NATS_MODULES[program], Path(PEERS, f"{program}.module")
+    if not installed.exists() or installed.read_text() != module:
+        need("go", "golang")
+        subprocess.run(["go", "install", module], env={**os.environ, "GOBIN": PEERS}, check=True)
+        installed.write_text(module)
+
+
 class System(Servers):
     # Another product, which gets a full warm-up.
     is_peer = False
@@ -44,6 +53,11 @@ class System(Servers):
     @staticmethod
     def install():
         pass
+
+    @staticmethod
+    def release() -> str:
+        """The name and version of another product, as `install` has left it."""
+        return ""
 
     @staticmethod
     def supports(_load):
@@ -296,6 +310,11 @@ class Kafka(KafkaProtocol):
                             "-DincludeScope=runtime"], check=True)
             shutil.copy(pom, PEERS)
 
+    @staticmethod
+    def release() -> str:
+        [library] = Path(PEERS, "lib").glob("kafka-clients-*.jar")
+        return f"Kafka {library.stem.removeprefix('kafka-clients-')}"
+
     def acknowledgement(self):
         return self.stored() + (" on all three nodes" if self.load.replicas > 1 else "")
 
@@ -398,10 +417,12 @@ class Nats(System):
 
     @staticmethod
     def install():
-        for program, module in NATS_MODULES.items():
-            if not os.path.exists(f"{PEERS}/{program}"):
-                need("go", "golang")
-                subprocess.run(["go", "install", module], env={**os.environ, "GOBIN": PEERS}, check=True)
+        for program in NATS_MODULES:
+            install_nats_program(program)
+
+    @staticmethod
+    def release() -> str:
+        return f"NATS {NATS_MODULES['nats-server'].rpartition('@v')[2]}"
 
     @staticmethod
     def supports(load):
