@@ -24,18 +24,18 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Install the Rust of rust-toolchain.toml
         run: rustup toolchain install
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: {python-version: "3.15"}
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version: "1.27", cache: false}
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with: {distribution: temurin, java-version: "25"}
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with: {node-version: "26"}
       - name: Run the checks as root, which network namespaces need
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash .ci/run
@@ -53,7 +53,7 @@ jobs:
     container: rust:1.100-bookworm
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Compare the tag with the version
@@ -72,7 +72,7 @@ jobs:
           packaging/build --kafka-image
       - name: Check them with the binary of this architecture
         run: LAMINARMQ_BIN="target/$(uname -m)-unknown-linux-gnu/dist/laminarmq" packaging/check
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: laminarmq-${{ matrix.architecture }}
           path: target/packages
@@ -83,11 +83,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: helm package packaging/helm/laminarmq
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: laminarmq-chart
           path: laminarmq-*.tgz

@@ -30,7 +30,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/clients"
 BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/debug/laminarmq")).resolve()
-ESLINT = ["eslint@10.17.0", "@eslint/js@10.0.1"]
+ESLINT = ["eslint@10.18.0", "@eslint/js@10.0.1"]
 # Seconds after which a running example counts as hung.
 LIMIT_SECONDS = 120
 # What the consumers print for a topic with three partitions, sorted. All producers hash keys as the Java client does.
