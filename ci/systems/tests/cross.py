@@ -5,6 +5,7 @@ from pathlib import Path
 
 from support import BUILD_SECONDS, ROOT, TARGET, run
 
+# It is older than the rust-version of Cargo.toml, so these checks fail once the source needs a newer compiler.
 RUST_VERSION = "1.96.0"
 MACOS = "aarch64-apple-darwin"
 ARM64 = "aarch64-unknown-linux-gnu"
@@ -22,5 +23,5 @@ def cargo(command, target, *arguments, **variables):
     environment = {**os.environ, "PATH": path, "CARGO_TARGET_DIR": str(CROSS_TARGET), **variables}
     # For -Zbuild-std. Both targets get it, because a change would recompile the macros that they share.
     environment["RUSTC_BOOTSTRAP"] = "1"
-    options = ["--locked", "--keep-going", "--target", target]
+    options = ["--locked", "--ignore-rust-version", "--keep-going", "--target", target]
     run("cargo", command, *options, *arguments, cwd=ROOT, env=environment, timeout=BUILD_SECONDS)
