@@ -2,8 +2,9 @@ import os
 
 import pytest
 
+from tests.harness import panics, releases
 from tests.harness.clusters import cluster
-from tests.harness.programs import ROOT
+from tests.harness.programs import BINARY, ROOT
 from tests.harness.tiered_topics import tiered_node
 
 # Like the tests, the processes that they start import the packages for workers from the source.
@@ -12,6 +13,30 @@ os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [WORKERS, os.environ.get
 
 # A new group would otherwise wait for further members.
 SHARED_FLAGS = ["--group-initial-rebalance-delay", "0s"]
+
+
+def pytest_itemcollected(item):
+    if "old_binary" in item.fixturenames:
+        item.add_marker("upgrade")
+
+
+@pytest.fixture(autouse=True)
+def no_panic():
+    """Also covers the nodes that several tests share, so that the failure names the test."""
+    yield
+    panics.check_logs()
+
+
+@pytest.fixture
+def old_binary():
+    """The binary of the previous release. A test that uses it gets the marker `upgrade`."""
+    return releases.old_binary()
+
+
+@pytest.fixture(params=["this-release", pytest.param("upgrade", marks=pytest.mark.upgrade)])
+def first_binary(request):
+    """For a test that holds both with and without an upgrade."""
+    return releases.old_binary() if request.param == "upgrade" else BINARY
 
 
 @pytest.fixture(scope="session")

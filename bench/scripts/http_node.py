@@ -11,6 +11,8 @@ from pathlib import Path
 
 from processes import BINARY, TARGET, Failed
 
+from tests.harness import panics
+
 FLAGS = "--listen 127.0.0.1:0 --http 127.0.0.1:0 --max-connections 10000 --log-format json --log-level warn"
 
 
@@ -21,7 +23,7 @@ class Broker:
         self.start()
 
     def start(self) -> None:
-        self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE, text=True)
+        self.process = panics.start(self.command, self.directory / "log", stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         ready = json.loads(self.process.stdout.readline())["ready"]
         self.kafka: str = ready["kafka"]
@@ -30,6 +32,7 @@ class Broker:
     def stop(self) -> None:
         self.process.terminate()
         self.process.communicate()
+        panics.check_logs()
 
     def connect(self) -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection(self.http))

@@ -7,9 +7,13 @@ import os
 import resource
 import socket
 import subprocess
+import sys
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(ROOT)
+from tests.harness import panics
+
 TARGET = os.path.abspath(os.environ.get("CARGO_TARGET_DIR", f"{ROOT}/target"))
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{TARGET}/release/laminarmq"))
 # Seconds that any step may take.
@@ -78,9 +82,8 @@ class Servers:
         self.kill()
 
     def spawn(self, *command, stdout=None):
-        with open(f"{self.directory}/log", "ab") as log:
-            process = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL, stdout=stdout or log, stderr=log,
-                                       text=True, cwd=self.directory)
+        process = panics.start(list(map(str, command)), f"{self.directory}/log", stdin=subprocess.DEVNULL, text=True,
+                               cwd=self.directory, **({"stdout": stdout} if stdout else {}))
         self.processes.append(process)
         return process
 
@@ -97,6 +100,7 @@ class Servers:
             process.kill()
         while self.processes:
             self.processes.pop().communicate()
+        panics.check_logs()
 
     def cpu_seconds(self):
         # The ids that clock_getcpuclockid(3) returns on Linux.

@@ -14,6 +14,8 @@ from object_stores import reserved_port
 from partition_client import PartitionClient
 from processes import BINARY, Failed, eventually
 
+from tests.harness import panics
+
 TIERED = ["-c", "remote.storage.enable=true", "-c", "retention=forever"]
 # All but the last second leaves the disk.
 EVICTED = [*TIERED, "-c", "local.retention.ms=1000"]
@@ -53,8 +55,7 @@ class Node:
 
     def start(self, memory: str = "256MiB") -> None:
         command = [BINARY, "serve", "--data-dir", str(self.data), "--memory", memory, *self.flags]
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
+        self.process = panics.start(command, self.log, stdout=subprocess.PIPE, text=True)
         if not any(line.startswith("ready ") for line in self.process.stdout or []):
             raise Failed(f"a node did not start: {self.log.read_text()[-1000:]}")
 
@@ -63,6 +64,7 @@ class Node:
             self.process.kill()
             self.process.communicate()
             self.process = None
+            panics.check_logs()
 
     def memory_mib(self, field: str) -> float:
         assert self.process

@@ -24,6 +24,9 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.append(f"{HERE}/../..")
+from tests.harness import panics
+
 CLIENTS_DIR = os.environ["CLIENTS_DIR"]
 PYTHON = f"{CLIENTS_DIR}/venv/bin/python"
 # The slowest one starts first.
@@ -501,8 +504,8 @@ def run_checks(client, broker):
 def start_broker(directory):
     command = [os.environ["LAMINARMQ_BIN"], "serve", "--listen", "127.0.0.1:0", "--data-dir", f"{directory}/data",
                "--http", "off"]
-    broker = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=open(f"{directory}/log", "wb"), text=True)
+    broker = panics.start(command, f"{directory}/log", cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          text=True)
     for line in broker.stdout:
         if found := re.search(r"ready kafka=(\S+)", line):
             return broker, found[1]
@@ -527,6 +530,7 @@ def main():
         finally:
             broker.terminate()
             status = broker.wait(60)
+            panics.check_logs()
     print(f"{'':16}" + "".join(f"{client:>17}" for client in clients))
     for name in CHECKS:
         cells = (found[name, client] for client in clients)

@@ -23,6 +23,9 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(ROOT)
+from tests.harness import panics
+
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # The commands of these pages need the topic `orders`.
 OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["operations/installation", "operations/monitoring", "guides/topics-and-groups",
@@ -123,8 +126,8 @@ class Broker:
     def __init__(self, directory, *arguments):
         os.makedirs(directory, exist_ok=True)
         self.log = open(f"{directory}/broker.log", "w+", encoding="utf-8")
-        self.process = subprocess.Popen([BINARY, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", *arguments],
-                                        cwd=directory, stdout=subprocess.PIPE, stderr=self.log, text=True)
+        self.process = panics.start([BINARY, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", *arguments],
+                                    self.log.name, cwd=directory, stdout=subprocess.PIPE, text=True)
         atexit.register(self.process.kill)
         self.kafka = self.http = None
         for line in self.process.stdout:
@@ -143,7 +146,9 @@ class Broker:
 
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(COMMAND_SECONDS)
+        status = self.process.wait(COMMAND_SECONDS)
+        panics.check_logs()
+        return status
 
 
 def start_cluster(directory):

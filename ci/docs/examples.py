@@ -27,6 +27,9 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+from tests.harness import panics  # noqa: E402
+
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/clients"
 BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/debug/laminarmq")).resolve()
@@ -174,6 +177,8 @@ def running(command: Command, env: Mapping[str, str]) -> Iterator[tuple[subproce
             finally:
                 timer.cancel()
                 it.kill()
+        errors.seek(0)
+        panics.check(errors.read(), command[0])
 
 
 @contextmanager
@@ -236,7 +241,7 @@ def check(language: str, clients: Path) -> bool:
                 check_consumer(programs.consumer, env)
                 if programs.worker:
                     check_worker(programs.worker, env)
-        except (Failed, OSError, subprocess.TimeoutExpired) as failure:
+        except (Failed, panics.Panicked, OSError, subprocess.TimeoutExpired) as failure:
             print(f"FAILED {language}: {failure}", file=sys.stderr, flush=True)
             return False
     print(f"ok     {time.monotonic() - started:5.1f} s  {language}", flush=True)

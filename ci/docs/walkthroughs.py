@@ -22,6 +22,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+from tests.harness import panics  # noqa: E402
+
 ROOT = Path(__file__).resolve().parents[2]
 BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/debug/laminarmq")).resolve()
 PAGES = ["docs/tutorial.md", "README.md"]
@@ -30,7 +33,7 @@ LIMIT_SECONDS = 600
 BLOCK_OR_COMMAND = re.compile(r"^```(?P<language>\w*)\n(?P<block>.*?)^```$|^    (?P<command>\S[^\n]*)$", re.MULTILINE | re.DOTALL)
 # The shell reports a killed job during some later command.
 JOB_NOTICE = re.compile(r"^\S+: line \d+: +\d+ Killed .*\n", re.MULTILINE)
-REPLACE_BROKER = """[ -z "$other_terminal" ] || {{ kill $other_terminal; wait $other_terminal; }}
+REPLACE_BROKER = """[ -z "$other_terminal" ] || {{ kill $other_terminal; wait $other_terminal; cat terminal.log >> earlier.log; }}
 : > terminal.log
 {command} >> terminal.log 2>&1 &
 other_terminal=$!
@@ -121,6 +124,9 @@ def passes(page: str, wheels: Path) -> bool:
             if fault := fault_of(step, Path(directory), number):
                 print(f"{page}: `{step.command}` {fault}", file=sys.stderr)
                 return False
+        # A broker in the background logs to a file, or to the output of the command that has started it.
+        for log in [*Path(directory).glob("*.output"), *Path(directory).glob("work/*.log")]:
+            panics.check(log.read_text(errors="replace"), f"{page}: {log.name}")
     print(f"{page}: {len(steps)} steps passed")
     return bool(steps)
 

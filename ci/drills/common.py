@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import time
 
 from confluent_kafka import (OFFSET_BEGINNING, Consumer, ConsumerGroupTopicPartitions, KafkaError, Producer,
@@ -14,6 +15,9 @@ from confluent_kafka import (OFFSET_BEGINNING, Consumer, ConsumerGroupTopicParti
 from confluent_kafka.admin import AdminClient
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(ROOT)
+from tests.harness import panics
+
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # Seconds that anything may take; all of it takes far less.
 WAIT = 120
@@ -77,9 +81,8 @@ class Node:
 
     def launch(self):
         """Starts the process without waiting for it."""
-        log = open(self.log_path, "a", encoding="utf-8")
-        self.process = subprocess.Popen([self.binary, "serve", "--listen", self.address, "--http", self.http, "--data-dir",
-                                         self.data, *self.arguments], stdout=subprocess.PIPE, stderr=log, text=True)
+        self.process = panics.start([self.binary, "serve", "--listen", self.address, "--http", self.http, "--data-dir",
+                                     self.data, *self.arguments], self.log_path, stdout=subprocess.PIPE, text=True)
         Node.started.append(self.process)
 
     def ready(self):
@@ -105,11 +108,12 @@ class Node:
 
 
 def kill_all():
-    """Ends what a failed drill has left."""
+    """Ends what a failed drill has left. Raises `Panicked` if a broker has logged a panic."""
     for process in Node.started:
         process.kill()
         process.wait()
     Node.started.clear()
+    panics.check_logs()
 
 
 def cluster(directory, binary=BINARY, arguments=(), count=3):

@@ -20,12 +20,12 @@ import tiering
 import transfer
 import upgrade
 
-DRILLS = {"transfer": transfer.main, "file-backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
+DRILLS = {"transfer": transfer.main, "file-backup": backup.main, "recover": recover.main, "restart": upgrade.restart,
           "membership": membership.main, "journal": journal.main, "queue-kills": queue_kills.main,
           "queue-storage": queue_storage.main, "migration": migration.main, "restore": restore.main,
-          "backup": backup_points.main, "tiering": tiering.main}
-# The migration needs a Kafka, and the restores take minutes.
-DEFAULT = [name for name in DRILLS if name not in ("migration", "restore", "backup", "tiering")]
+          "backup": backup_points.main, "tiering": tiering.main, "upgrade": upgrade.main, "refusal": journal.refusal}
+# The migration needs a Kafka, the restores take minutes, and the last two need the previous release.
+DEFAULT = [name for name in DRILLS if name not in ("migration", "restore", "backup", "tiering", "upgrade", "refusal")]
 
 
 def drill(task):
@@ -34,17 +34,18 @@ def drill(task):
     started = time.monotonic()
     with tempfile.TemporaryDirectory(prefix=f"drill-{name}-") as directory:
         try:
-            result, passed = DRILLS[name](directory, **options), True
-        except common.Failed as failure:
+            try:
+                result, passed = DRILLS[name](directory, **options), True
+            finally:
+                common.kill_all()
+        except (common.Failed, AssertionError) as failure:
             result, passed = f"FAILED: {failure}", False
-        finally:
-            common.kill_all()
     return name, result, time.monotonic() - started, passed
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last four]")
+    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last six]")
     parser.add_argument("--records", type=int, help="records of the transfer")
     parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
     parser.add_argument("--backups", type=int, help="backups to restore, with each method in turn")

@@ -1,10 +1,9 @@
 """Takes a snapshot of a broker whose journal is in use, and kills one.
 Everything acknowledged must be there.
 
-With OLD_BIN, the binary of the previous release, that must refuse the directories of a killed broker and of a killed cluster."""
+In the drill `refusal`, the previous release must refuse the directories of a killed broker and of a killed cluster."""
 # mypy: allow-untyped-calls, disable-error-code="import-not-found, import-untyped"
 
-import os
 import signal
 import subprocess
 import threading
@@ -14,7 +13,8 @@ import common
 from common import Failed, Node
 from confluent_kafka import KafkaError, Message
 
-OLD = os.environ.get("OLD_BIN")
+from tests.harness.releases import old_binary
+
 TOPIC, PARTITIONS = "many", 24
 # The length of a file of the journal that is not in use.
 BLANK_BYTES = 512
@@ -93,12 +93,12 @@ def refused_by(binary: str, nodes: list[Node]) -> None:
             raise Failed(f"{binary} did not refuse {node.data}: {node.log()[-800:]}")
 
 
-def kill(nodes: list[Node], writer: Writer) -> None:
+def kill(nodes: list[Node], writer: Writer, older: str | None = None) -> None:
     for node in nodes:
         node.stop(signal.SIGKILL)
     acknowledged = writer.stop()
-    if OLD:
-        refused_by(OLD, nodes)
+    if older:
+        refused_by(older, nodes)
     check(nodes, acknowledged)
     if left := [file for node in nodes for file in Path(node.data).glob("journal-*") if any(file.read_bytes())]:
         raise Failed(f"a clean shutdown has left copies in {left}")
@@ -115,8 +115,12 @@ def main(directory: str) -> str:
     common.run("", "cluster", "recover", "-y", "--data-dir", f"{directory}/recovered", copy)
     for data in (copy, f"{directory}/recovered"):
         check([Node(data)], before)
-    if OLD:
-        nodes = common.cluster(directory)
+    return f"the backup and its recovery have all {len(before)} records"
+
+
+def refusal(directory: str) -> str:
+    older = old_binary()
+    for nodes in [Node(f"{directory}/one")], common.cluster(directory):
         common.start_all(nodes)
-        kill(nodes, Writer(nodes))
-    return f"the backup and its recovery have all {len(before)} records" + ("; the older version refuses" if OLD else "")
+        kill(nodes, Writer(nodes), older)
+    return "the previous release refuses the directories of a node and of a cluster"

@@ -155,9 +155,6 @@ class Drill:
         self.check(history, readers)
         self.note(f"the restore has downloaded {self.restore() >> 10} KiB")
         self.check(history, readers)
-        for node in self.site.nodes:
-            if "panicked" in node.log():
-                raise Failed(f"a broker has panicked: {node.log().partition('panicked')[2][:800]}")
 
 
 def main(directory: str, nodes: int | None = None, seed: int | None = None, server: str | None = None) -> str:

@@ -1,9 +1,10 @@
-"""Upgrades a cluster of three nodes one by one under load, as in docs/operations/clusters.md, and with OLD_BIN a
+"""Upgrades a cluster of three nodes one by one under load, as in docs/operations/clusters.md, and a
 single node too. Everything that was there before, and everything that is acknowledged meanwhile, must be there afterwards,
 once and in order.
 
-The data was written by the first release (`cluster` in tests/fixtures/data-v1.tar.gz). With OLD_BIN, the binary of the previous
-release, the nodes run that at its feature level, are upgraded, return to it, and are upgraded again and finalized."""
+The data was written by the first release (`cluster` in tests/fixtures/data-v1.tar.gz). The nodes run the previous
+release at its feature level, are upgraded, return to it, and are upgraded again and finalized. The drill `restart` only opens
+that data with this version, and restarts the nodes."""
 import json
 import os
 import shutil
@@ -15,10 +16,9 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 import common
 from common import BINARY, Failed, ROOT
 from load import Load, Reader
+from tests.harness.releases import PREVIOUS_LEVEL, old_binary
 
-OLD = os.environ.get("OLD_BIN")
 FIXTURE = f"{ROOT}/tests/fixtures/data-v1.tar.gz"
-PREVIOUS_LEVEL = 25
 TOPICS = ["orders", "trimmed", "settings", "again", "single"]
 
 
@@ -78,13 +78,13 @@ def compress_and_kill(nodes, load):
             raise Failed(f"node {node} has compression.type={found} instead of {codec}")
 
 
-def single_node(directory):
+def single_node(directory, old):
     """The default `serve`, with a directory that the earlier version has created."""
-    node = common.Node(f"{directory}/single", binary=OLD)
+    node = common.Node(f"{directory}/single", binary=old)
     node.start()
     load = Load(node.address)
     reader = Reader(node.address)
-    for binary in (BINARY, OLD, BINARY):
+    for binary in (BINARY, old, BINARY):
         load.more()
         node.stop()
         node.binary = binary
@@ -98,13 +98,13 @@ def single_node(directory):
     node.stop()
 
 
-def unfinalized_cluster(directory):
+def unfinalized_cluster(directory, old):
     """A cluster below the level of the previous release rejects an upgrade node by node, and is migrated after a full stop."""
     def files(node):
         return {path: path.read_bytes() for path in Path(node.data).rglob("*") if path.is_file()}
 
     os.mkdir(directory)
-    nodes = common.cluster(directory, binary=OLD, arguments=["--finalize-upgrade-delay", "none"])
+    nodes = common.cluster(directory, binary=old, arguments=["--finalize-upgrade-delay", "none"])
     brokers, first = common.addresses(nodes), nodes[0]
     common.start_all(nodes)
     load = Load(brokers, "-r", "3")
@@ -118,7 +118,7 @@ def unfinalized_cluster(directory):
         raise Failed(f"a new node beside older ones ended with {status}: {message[-800:]}")
     if changed := {str(path) for path, _ in before.items() ^ files(first).items()}:
         raise Failed(f"a new node beside older ones has changed {sorted(changed)}")
-    first.binary = OLD
+    first.binary = old
     first.start()
     load.more()
     for node in nodes:
@@ -134,16 +134,20 @@ def unfinalized_cluster(directory):
 
 
 def main(directory):
-    if OLD:
-        single_node(directory)
-        unfinalized_cluster(f"{directory}/unfinalized")
-    nodes = common.cluster(directory, binary=OLD or BINARY, arguments=["--cluster-id", "fixture"])
+    old = old_binary()
+    single_node(directory, old)
+    unfinalized_cluster(f"{directory}/unfinalized", old)
+    return restart(directory, old)
+
+
+def restart(directory, old=None):
+    nodes = common.cluster(directory, binary=old or BINARY, arguments=["--cluster-id", "fixture"])
     shutil.unpack_archive(FIXTURE, f"{directory}/fixture")
     for number, node in enumerate(nodes, 1):
         shutil.copytree(f"{directory}/fixture/data-v1/cluster/node-{number}", node.data)
     brokers = common.addresses(nodes)
     common.start_all(nodes)
-    if OLD:
+    if old:
         common.eventually("the finalized level", lambda: common.succeeds(brokers, "cluster", "finalize-upgrade"))
     before = content(brokers)
     counts = {topic: len(records) for topic, records in before[0].items()}
@@ -151,12 +155,12 @@ def main(directory):
         raise Failed(f"the released data has {counts} records")
     load = Load(brokers, "-r", "3")
     reader = Reader(brokers)
-    ways = [BINARY, OLD, BINARY] if OLD else [BINARY]
+    ways = [BINARY, old, BINARY] if old else [BINARY]
     for number, binary in enumerate(ways):
         replace(nodes, binary, load, f"made-on-way-{number}")
         if (after := content(brokers)) != before:
             raise Failed(f"other data after the change to {binary}: {after[1:]} instead of {before[1:]}")
-    if OLD:
+    if old:
         common.run(brokers, "cluster", "finalize-upgrade")
         change_topics(brokers, "made-after")
         compress_and_kill(nodes, load)
@@ -164,4 +168,4 @@ def main(directory):
     reader.finish(written)
     for node in nodes:
         node.stop()
-    return f"{'upgraded, returned and upgraded' if OLD else 'opened and restarted'} node by node, with {written} writes"
+    return f"{'upgraded, returned and upgraded' if old else 'opened and restarted'} node by node, with {written} writes"

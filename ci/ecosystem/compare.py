@@ -11,6 +11,9 @@ import sys
 import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(ROOT)
+from tests.harness import panics
+
 DIRECTORY = os.environ["ECOSYSTEM_DIR"]
 PAGE = "ci/ecosystem/README.md"
 IS_SHORT = False
@@ -36,9 +39,8 @@ def at_kafka(directory):
 def at_laminarmq(directory):
     command = [os.environ["LAMINARMQ_BIN"], "serve", "--listen", "127.0.0.1:0", "--data-dir", f"{directory}/data",
                "--http", "off", "--group-initial-rebalance-delay", "0"]
-    with open(f"{directory}/log", "wb") as log:
-        broker = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log,
-                                  text=True)
+    broker = panics.start(command, f"{directory}/log", cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          text=True)
     try:
         for line in broker.stdout:
             if found := re.search(r"ready kafka=(\S+)", line):
@@ -49,6 +51,7 @@ def at_laminarmq(directory):
         broker.terminate()
         if broker.wait(60) != 0:
             sys.exit(f"the broker exited with status {broker.returncode}")
+        panics.check_logs()
 
 
 def explained():

@@ -336,7 +336,7 @@ def test_serve_applies_before_it_is_ready(tmp_path, flags):
         wait_for_log(node, "ready kafka=")
         for change in "create topic `a`", "create schema `a-value`", "create user `shop`":
             wait_for_log(node, f"applied: {change}")
-        assert "skipped" not in (node.directory / "log").read_text()
+        assert "skipped" not in node.log()
 
 
 def test_serve_grants_nothing_without_the_declared_denials(tmp_path):
@@ -372,13 +372,13 @@ def test_probes_wait_for_the_file(tmp_path):
     node = Node(tmp_path / "probed", ["--apply", write(tmp_path, toml({"topics": topics}))])
     with supervised(node):
         node.start().ready()
-        assert (node.directory / "log").read_text().count("applied: create topic") == len(topics)
+        assert node.log().count("applied: create topic") == len(topics)
     node = Node(tmp_path / "checked", node.flags)
     with supervised(node):
         node.start()
         wait_for_log(node, "applied: create topic")
         if node.run("cluster", "info", "--applied", status=None).returncode == 0:
-            assert (node.directory / "log").read_text().count("applied: create topic") == len(topics)
+            assert node.log().count("applied: create topic") == len(topics)
         node.ready().run("cluster", "info", "--applied")
 
 

@@ -244,7 +244,7 @@ def no_inodes(directory):
             producer.init_transactions(2)
         wait_for_log(node, "cannot create an internal topic")
         del producer
-        attempts = (node.directory / "log").read_text().count("cannot create an internal topic")
+        attempts = node.log().count("cannot create an internal topic")
         assert attempts <= 1 + time.monotonic() - began, "at most one attempt in a second"
         yield node
 

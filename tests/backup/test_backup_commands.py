@@ -103,7 +103,7 @@ def test_all_commands_name_the_same_point(tmp_path, monkeypatch):
         assert last.items() < result(node, "verify").items()
         assert node.get("cluster")["backup"]["age_ms"] is not None
         assert "last complete restore point" in node.run("cluster", "health").stdout
-        assert f"backup     {backup.url}, every 1h, not encrypted" in (node.directory / "log").read_text()
+        assert f"backup     {backup.url}, every 1h, not encrypted" in node.log()
         monkeypatch.setenv("LAMINARMQ_BACKUP", str(tmp_path / "missing"))
         assert "create or mount" in failure(node, "list")
         assert result(node, "list", "-b", node.kafka)["location"] == backup.url

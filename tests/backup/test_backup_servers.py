@@ -37,7 +37,7 @@ def test_three_nodes_are_restored_as_one_after_an_expiry(tmp_path, monkeypatch, 
         known_to_all(nodes, "t")
         for value in written:
             nodes[0].append(path, [{"value": value}])
-        eventually("the expiry", lambda: any("expired restore points" in (it.directory / "log").read_text() for it in nodes))
+        eventually("the expiry", lambda: any("expired restore points" in it.log() for it in nodes))
         nodes[1].run("backup", "now")
     with restored(backup, tmp_path, is_awaited=False) as ([node], _):
         assert sorted(values(node.read(path, offset="start"))) == sorted(written)

@@ -15,7 +15,7 @@ from tests.harness.clusters import cluster, healthy
 from tests.harness.disks import small_disk
 from tests.harness.faulty_s3 import CUT_RESPONSE, IGNORE_CONDITION, LOSE_RESPONSE, error, faulty_s3
 from tests.harness.nodes import Node, supervised, wait_for_log
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.records import values
 from tests.harness.waiting import eventually
 
@@ -63,7 +63,7 @@ def test_a_write_that_fails_once_is_repeated(tmp_path, store, backup, fault):
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.append(node.create("t"), [{"value": "v"}])
         node.run("backup", "now")
-        assert "cannot write" not in (node.directory / "log").read_text()
+        assert "cannot write" not in node.log()
     backup.run("backup", "verify")
 
 
@@ -130,7 +130,7 @@ def test_the_shutdown_of_a_single_node_writes_a_last_point(tmp_path):
         node.run("backup", "now")
         node.append(node.create("t"), [{"value": "the last record"}])
         node.stop()
-        assert "add --backup to continue" not in (node.directory / "log").read_text()
+        assert "add --backup to continue" not in node.log()
         node.flags = []
         wait_for_log(node.start().ready(), "add --backup to continue")
     assert len(backup.objects("points")) == len(backup.objects("data"))
@@ -307,8 +307,8 @@ def test_each_deletion_without_a_point_is_logged_with_its_topic(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can write for another user")
 def test_a_mark_of_root_belongs_to_the_owner_of_the_history(tmp_path):
+    assert os.geteuid() == 0, "only root can write for another user; run this test as root"
     backup = Backup(tmp_path)
     with cluster(tmp_path, flags=backup.flags()) as [node]:
         node.run("backup", "now")
@@ -365,17 +365,14 @@ def test_a_small_restore_does_not_wait_for_a_large_one(tmp_path, store, backup):
         released.set()
 
 
-@pytest.mark.long
-def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_path):
-    """OLD_BIN names the binary of that release."""
-
+def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_path, old_binary):
     def add(value):
         node.append(path, [{"value": value}])
         written.append(value)
         return json.loads(node.run("backup", "now", "--json").stdout)
 
     backup, written = Backup(tmp_path, encrypted=True), []
-    with cluster(tmp_path, flags=backup.flags(), binary=OLD_BINARY) as [node]:
+    with cluster(tmp_path, flags=backup.flags(), binary=old_binary) as [node]:
         path = node.create("t")
         old = [add(str(number) * size) for number, size in enumerate([10, 900_000, 10])]
         backup.run("backup", "keep", "--point", old[0]["point"])
@@ -388,7 +385,7 @@ def test_a_backup_of_an_earlier_release_is_continued_expired_and_restored(tmp_pa
         last_old = backup.objects("points")[-1]
         eventually("the expiry", lambda: add("later") and not last_old.exists())
         backup.run("backup", "verify", "--point", old[0]["point"])
-        subprocess.run([OLD_BINARY, "backup", "verify", "--from", backup.url, *backup.key_flags], check=True)
+        subprocess.run([old_binary, "backup", "verify", "--from", backup.url, *backup.key_flags], check=True)
     with restored(backup, tmp_path, is_awaited=False) as ([node], _):
         assert values(node.read(path, offset="start")) == written
 

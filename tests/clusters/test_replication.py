@@ -8,7 +8,7 @@ import pytest
 from tests.harness.clusters import cluster, healthy, known_to_all
 from tests.harness.disks import small_disk
 from tests.harness.nodes import Node, supervised, wait_for_log
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.records import values
 from tests.harness.waiting import eventually
 
@@ -35,8 +35,8 @@ def grown(first, *directories):
 
 
 @pytest.mark.slow
-def test_topics_of_a_single_node_survive_its_loss_once_the_cluster_is_healthy(tmp_path):
-    with cluster(tmp_path, binary=OLD_BINARY) as [first]:
+def test_topics_of_a_single_node_survive_its_loss_once_the_cluster_is_healthy(tmp_path, first_binary):
+    with cluster(tmp_path, binary=first_binary) as [first]:
         path = first.create("orders", 3, replication_factor=1)
         first.append(path, [{"value": str(number)} for number in range(30)])
         first.run("queue", "create", "mails")
@@ -122,17 +122,15 @@ def test_a_queue_leaves_the_chosen_factor_of_its_dead_letters(tmp_path):
         assert [replicas(first, "mails"), replicas(first, "dlq.mails")] == [{1}, {3}]
 
 
-@pytest.mark.long
-def test_a_single_node_does_not_finalize_for_a_node_of_an_earlier_release(tmp_path):
-    """OLD_BIN names the binary of that release."""
-    with cluster(tmp_path, binary=OLD_BINARY) as [first]:
+def test_a_single_node_does_not_finalize_for_a_node_of_an_earlier_release(tmp_path, old_binary):
+    with cluster(tmp_path, binary=old_binary) as [first]:
         path = first.create("orders")
         first.append(path, [{"value": "kept"}])
         first.flags += ["--cluster-listen", first.peer]
         first.restart(BINARY)
-        second = Node(tmp_path / "2", ["--join", first.peer], OLD_BINARY)
+        second = Node(tmp_path / "2", ["--join", first.peer], old_binary)
         with supervised(second):
             second.start("--cluster-listen", second.peer)
-            wait_for_log(second, "ready" if OLD_BINARY == BINARY else "upgrade it")
-        first.restart(OLD_BINARY)
+            wait_for_log(second, "upgrade it")
+        first.restart(old_binary)
         assert values(first.read(path, offset="start")) == ["kept"]

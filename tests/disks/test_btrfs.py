@@ -120,7 +120,7 @@ def test_start_after_a_crash_takes_only_a_part_of_the_reserve(tmp_path: Path, im
 
 def test_new_mount_is_noticed_although_each_start_has_its_own_namespace(tmp_path: Path, image: Path) -> None:
     def has_noticed() -> bool:
-        return "mounted again" in (node.directory / "log").read_text()
+        return "mounted again" in node.log()
 
     service = tmp_path / "service"
     service.write_text(f'#!/bin/sh\nexec unshare --mount "{BINARY}" "$@"\n')

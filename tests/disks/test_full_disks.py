@@ -285,7 +285,7 @@ def test_trim_frees_a_full_follower_while_the_third_node_is_down(tmp_path):
         (disk / "filler").write_bytes(bytes(110 << 20))
         eventually("a write", lambda: write(nodes[1], 0))
         eventually("a full disk", lambda: not write(nodes[1], 0) and "full_disk" in str(nodes[1].get("cluster")), seconds=180)
-        assert "stay in memory" not in (disk / "log").read_text()
+        assert "stay in memory" not in nodes[0].log()
         assert os.statvfs(disk).f_bavail > 100
         nodes[1].run("topic", "trim", "t", "--to", "-2")
         eventually("a write", lambda: write(nodes[1], 0))

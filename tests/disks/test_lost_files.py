@@ -130,7 +130,7 @@ def follow_advice(node, put_back):
     """Takes one step that the node names. Returns whether it has discarded records, or None if nothing is wrong."""
     if node.process.poll() is not None:
         # Other threads may log after the final error.
-        put_back(re.findall(r"^error: .*", (node.directory / "log").read_text(), re.MULTILINE)[-1])
+        put_back(re.findall(r"^error: .*", node.log(), re.MULTILINE)[-1])
         node.start()
         return False
     # Only a read finds some of the damage at once.
@@ -232,7 +232,7 @@ def test_segment_that_is_altered_between_appends_is_noticed(tmp_path, harm, size
         time.sleep(WATCH_SECONDS)
         harm(find(node, "last-segment"))
         records.write(node)
-        eventually("the stop", lambda: "changed by another program" in (node.directory / "log").read_text())
+        eventually("the stop", lambda: "changed by another program" in node.log())
         eventually("a way on", is_settled)
         eventually("a write", lambda: records.write(node))
         assert not records.missing(node) or (any(discards) and size == 1)

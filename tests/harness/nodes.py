@@ -15,6 +15,7 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlencode
 
+from tests.harness import panics
 from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
@@ -24,7 +25,7 @@ LINES = {"Content-Type": "application/jsonl"}
 
 def wait_for_log(node, pattern):
     """A thread of its own writes the log, so a line may follow the response."""
-    eventually(f"{pattern!r} in the log", lambda: re.search(pattern, (node.directory / "log").read_text()))
+    eventually(f"{pattern!r} in the log", lambda: re.search(pattern, node.log()))
 
 
 def reserved_port():
@@ -35,9 +36,9 @@ def reserved_port():
     return holder
 
 
-def serve(flags, variables, binary=BINARY, **options):
+def serve(flags, variables, log_file, binary=BINARY, **options):
     """Starts the process of a broker, with only these variables. The options are those of `Popen`."""
-    return subprocess.Popen([binary, "serve", *flags], env=variables, **options)
+    return panics.start([binary, "serve", *flags], log_file, env=variables, **options)
 
 
 class Node:
@@ -48,7 +49,12 @@ class Node:
         self.url, self.login, self.process = f"http://{self.http}", None, None
         # The certificate of the cluster's own authority, if the node has TLS from it.
         self.ca = None
+        # It stays outside of a small disk that replaces the directory, which would lose lines once it is full.
+        self.log_file = directory / "log"
         directory.mkdir(parents=True)
+
+    def log(self):
+        return self.log_file.read_text(errors="replace")
 
     def start(self, *flags):
         places = ["--data-dir", self.directory / "data", "--listen", self.kafka]
@@ -57,8 +63,7 @@ class Node:
     def start_with(self, flags, variables):
         """Adds only the HTTP port to these flags."""
         variables = {**variables, "XDG_STATE_HOME": str(self.directory)}
-        with open(self.directory / "log", "ab") as log:
-            self.process = serve(["--http", self.http, *flags], variables, self.binary, stdout=log, stderr=log)
+        self.process = serve(["--http", self.http, *flags], variables, self.log_file, self.binary)
         return self
 
     def restart(self, binary=None):
@@ -68,7 +73,7 @@ class Node:
 
     def ready(self):
         def probe():
-            assert self.process.poll() is None, (self.directory / "log").read_text()
+            assert self.process.poll() is None, self.log()
             return self.send("GET", "/readyz").status == 200
 
         eventually("the start of a node", probe)
@@ -163,6 +168,7 @@ class Node:
         """Runs the command line, for this node. A status of None allows any."""
         variables = {**os.environ, "LAMINARMQ_BROKERS": self.kafka, "XDG_CONFIG_HOME": str(self.directory)}
         result = subprocess.run([BINARY, *words], input=input, capture_output=True, encoding="utf-8", env=variables, timeout=120)
+        panics.check(result.stderr, words)
         assert status in (None, result.returncode), result
         return result
 
@@ -187,11 +193,10 @@ def supervised(*nodes):
     """Kills the nodes at the end, and fails if one of them has panicked. It starts none."""
     try:
         yield
-        for node in nodes:
-            assert "panicked" not in (node.directory / "log").read_text()
     finally:
         for node in nodes:
             node.kill()
+        panics.check_logs()
 
 
 def kafka_settings(node, user=None):

@@ -38,7 +38,7 @@ def longest_metadata_request(node):
     rejected = wire.Connection(node, None)
     with rejected.socket:
         rejected.send(METADATA, 4, request(100_000))
-        found = eventually("the limit", lambda: re.search(r"maximum of (\d+)", (node.directory / "log").read_text()))
+        found = eventually("the limit", lambda: re.search(r"maximum of (\d+)", node.log()))
     return request(int(found[1]) // (512 + 6 * 20) - 1)
 
 

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from tests.harness.clusters import cluster, healthy
 from tests.harness.nodes import kafka_settings
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.queues import Queue
 from tests.harness.records import values
 from tests.harness.waiting import eventually
@@ -213,10 +213,8 @@ def test_a_large_job_becomes_a_dead_letter_on_any_node(tmp_path):
         healthy(nodes)
 
 
-@pytest.mark.long
-def test_the_queues_of_an_earlier_release_continue(tmp_path):
-    """OLD_BIN names the binary of that release."""
-    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
+def test_the_queues_of_an_earlier_release_continue(tmp_path, old_binary):
+    with cluster(tmp_path, binary=old_binary) as [node]:
         queue = Queue.create([node], "old")
         queue.send(*map(str, range(5000)), delay=3600)
         queue.send("accepted", "rejected", "released", "held", "ready")
@@ -225,7 +223,7 @@ def test_the_queues_of_an_earlier_release_continue(tmp_path):
         queue.finish(rejected, "reject")
         queue.finish(released, "release", delay=3600)
         queue.reaches(ready=1, held=1, delayed=5001, dead=1)
-        for binary in [BINARY, OLD_BINARY, BINARY]:
+        for binary in [BINARY, old_binary, BINARY]:
             node.restart(binary)
             queue.reaches(ready=1, held=1, delayed=5001, dead=1)
             command(queue, "work", "-n", "1", "--", "false")

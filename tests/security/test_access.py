@@ -17,7 +17,7 @@ def is_on(node):
 
 def test_an_upgrade_exposes_nothing(tmp_path):
     with cluster(tmp_path) as [node]:
-        assert is_on(node) and "(console, API" in (node.directory / "log").read_text()
+        assert is_on(node) and "(console, API" in node.log()
         node.kill()
         assert not is_on(node.start("--http-api", "false").ready())
         node.kill()

@@ -6,7 +6,7 @@ import pytest
 
 from tests.harness.clusters import healthy
 from tests.harness.nodes import Node, supervised, wait_for_log
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
 MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -58,15 +58,15 @@ def test_a_user_ends_with_its_line_and_other_users_stay(tmp_path: Path) -> None:
         assert not logs_in(node, "alice", "changed") and logs_in(node, "carol", "created")
 
 
-def test_a_user_of_an_earlier_release_ends_with_its_line_after_the_upgrade(tmp_path: Path) -> None:
-    node = Node(tmp_path / "node", binary=OLD_BINARY)
+def test_a_user_of_an_earlier_release_ends_with_its_line_after_the_upgrade(tmp_path: Path, old_binary: str) -> None:
+    node = Node(tmp_path / "node", binary=old_binary)
     with supervised(node):
         start(node, alice="a", bob="b").ready()
         node.binary = BINARY
         assert logs_in(start(node, alice="a", bob="b").ready(), "bob", "b")
         assert not logs_in(start(node, alice="a").ready(), "bob", "b")
         wait_for_log(node, "deleted a user.*bob")
-        node.binary = OLD_BINARY
+        node.binary = old_binary
         assert logs_in(start(node, alice="a").ready(), "alice", "a") and not logs_in(node, "bob", "b")
 
 
@@ -96,4 +96,4 @@ def test_each_node_follows_its_own_line(tmp_path: Path) -> None:
             start(nodes[index], **line).ready()
             assert follows(lines)
         assert all(is_valid(node, cookie) for node in nodes)
-        eventually("the deletion", lambda: any("deleted a user" in (node.directory / "log").read_text() for node in nodes))
+        eventually("the deletion", lambda: any("deleted a user" in node.log() for node in nodes))

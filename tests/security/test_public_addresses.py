@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.harness import panics
 from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
@@ -51,8 +52,7 @@ class Machine:
     def serve(self, *flags: str, **variables: str) -> None:
         command = self.inside(BINARY, "serve", "--data-dir", str(self.directory / "data"), *flags)
         variables |= {"PATH": os.environ["PATH"], "HOME": str(self.directory)}
-        with open(self.directory / "log", "ab") as log:
-            process = subprocess.Popen(command, env=variables, stdout=log, stderr=log)
+        process = panics.start(command, self.directory / "log", env=variables)
         self.cleanup.enter_context(process)
         self.cleanup.callback(process.kill)
 
@@ -140,7 +140,6 @@ def test_configured_nodes_are_served_and_followed_to_a_new_address(machines: tup
     (tmp_path / "hosts").write_text(f"127.0.0.1 localhost\n{BROKER} one.test\n{STRANGER} two.test\n")
     others.await_service(STRANGER)
     assert others.served(NODE) == ()
-    assert "panicked" not in broker.log()
 
 
 @pytest.mark.slow

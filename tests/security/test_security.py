@@ -109,7 +109,7 @@ def test_commands_reject_such_a_denial_and_report_stored_ones(secured):
     assert [it["acl"]["name"] for it in secured.get("acls")["flaws"]] == ["odd*"]
     assert run_as_admin(secured, "acl", "list").stderr.count("can never match") == 1
     secured.restart()
-    eventually("the warning", lambda: re.search(r"can never match.*odd\*", (secured.directory / "log").read_text()))
+    eventually("the warning", lambda: re.search(r"can never match.*odd\*", secured.log()))
     secured.call("DELETE", "acls", **DENIAL | {"principal": "User:till", "name": "odd*"})
 
 
@@ -218,12 +218,12 @@ def test_logins_end_only_on_request(tmp_path):
             return {0: True, 2: False}[node.process.wait()]
 
         assert not starts()
-        assert re.search("--tls-client-ca .* or add --end-logins", (node.directory / "log").read_text())
+        assert re.search("--tls-client-ca .* or add --end-logins", node.log())
         assert not starts(*root.login_flags(), "--end-logins")
         assert starts("--end-logins") and starts()
         assert starts(*root.login_flags()) and not starts()
         assert starts("--tls-client-ca", root.pem)
-        assert (node.directory / "log").read_text().count("the last start had --tls-principal-rules") == 1
+        assert node.log().count("the last start had --tls-principal-rules") == 1
 
         # As an earlier version has written it.
         file = node.directory / "data/security/secured.json"

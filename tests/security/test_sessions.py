@@ -7,7 +7,7 @@ import pytest
 from tests.harness.clusters import cluster, healthy
 from tests.harness.disks import fill, small_disk
 from tests.harness.nodes import Node
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
 SHOP = ("shop", "secret")
@@ -75,14 +75,14 @@ def test_a_session_survives_a_kill_and_needs_no_space_in_the_data_directory(tmp_
         assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 401]
 
 
-def test_a_logout_outlasts_an_upgrade_that_is_not_finalized(tmp_path: Path) -> None:
-    with cluster(tmp_path, logins=True, binary=OLD_BINARY) as [node]:
+def test_a_logout_outlasts_an_upgrade_that_is_not_finalized(tmp_path: Path, old_binary: str) -> None:
+    with cluster(tmp_path, logins=True, binary=old_binary) as [node]:
         for binary in BINARY, BINARY:
             cookie = log_in(node)
             assert with_cookie(node, cookie, "DELETE").status == 204
             assert with_cookie(node.restart(binary), cookie).status == 401
         # The logout has stored nothing that the earlier release does not know.
-        node.restart(OLD_BINARY)
+        node.restart(old_binary)
 
 
 @pytest.mark.slow

@@ -78,7 +78,7 @@ def test_keys_come_from_a_url_that_needs_a_login(tmp_path):
     ):
         response = node.send("GET", "/v1/session", login=provider.token("shop"))
         assert response.status == 503 and "keys of the OAuth provider" in response.data["detail"]
-        eventually("the warning", lambda: "--oauth-token-file" in (node.directory / "log").read_text())
+        eventually("the warning", lambda: "--oauth-token-file" in node.log())
         token.write_text("Bearer current\r\n")
         eventually("the keys", lambda: node.send("GET", "/v1/session", login=provider.token("shop")).status == 200)
 

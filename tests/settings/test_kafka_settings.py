@@ -41,7 +41,7 @@ def shown(text, *flags):
 @contextlib.contextmanager
 def serving(node, text):
     """Only the HTTP port comes from a flag. The log has only the lines of this start."""
-    (node.directory / "log").unlink(missing_ok=True)
+    node.log_file.unlink(missing_ok=True)
     with supervised(node):
         yield node.start_with(["--kafka-env"], variables(text) | {"KAFKA_LOG_DIRS": node.directory / "data"})
 
@@ -189,7 +189,7 @@ def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path)
         producer.produce("t", "v")
         assert producer.flush(60) == 0 and values(node.read("topics/t/records", offset="start")) == ["v"]
         assert node.send("GET", "/v1/topics", login=None).status == 401
-        assert SECRET not in (node.directory / "log").read_text()
+        assert SECRET not in node.log()
     jaas.write_text(f'Client {{ other.Module required; }};\n// ours\nKafkaServer{{{PLAIN}\r\n user_shop="{{new;}}";}};')
     with serving(node, f"{listener} | {AUTHORIZER} | OPTS=-Xmx1g -Djava.security.auth.login.config={jaas}"):
         assert node.ready().send("GET", "/v1/topics/t").status == 401
@@ -206,7 +206,7 @@ def test_a_resource_is_open_until_it_has_an_acl(tmp_path):
         acl = AclBinding("topic", "t", "literal", "User:other", "*", "read", "allow")
         admin.create_acls([acl])[acl].result(60)
         eventually("the ACL", lambda: [node.send("GET", f"/v1/topics/{name}").status for name in "tu"] == [403, 200])
-        assert "open to every client" in (node.directory / "log").read_text()
+        assert "open to every client" in node.log()
 
 
 def test_changed_defaults_delete_nothing_silently(tmp_path):
@@ -217,14 +217,14 @@ def test_changed_defaults_delete_nothing_silently(tmp_path):
     with serving(node, f"{listener} | LOG_CLEANUP_POLICY=compact | CREATE_TOPICS=prices,events:1:1:delete"):
         node.ready()
     with serving(node, f"{listener} | LOG_RETENTION_MS=-1"):
-        eventually("the ready line", lambda: "ready kafka=" in (node.directory / "log").read_text())
-        assert "expire sooner" not in (node.directory / "log").read_text()
+        eventually("the ready line", lambda: "ready kafka=" in node.log())
+        assert "expire sooner" not in node.log()
         assert [topic["retention"]["ms"] for topic in node.get("topics")["topics"]] == [None, None]
 
 
 def test_topics_that_delete_what_the_settings_would_keep_are_named(tmp_path):
     node = Node(tmp_path / "node")
-    listener, log = f"LISTENERS=PLAINTEXT://{node.kafka}", node.directory / "log"
+    listener, log = f"LISTENERS=PLAINTEXT://{node.kafka}", node.log_file
     with serving(node, f"{listener} | CREATE_TOPICS=events"):
         node.ready()
     with serving(node, f"{listener} | CREATE_TOPICS=events:1:1:compact"):

@@ -14,12 +14,12 @@ from tests.harness.waiting import eventually
 
 
 @pytest.fixture
-def start(tmp_path):
-    started = []
+def start(tmp_path, tmp_path_factory):
+    started, log_file = [], tmp_path_factory.mktemp("logs") / "log"
 
     def start_one(*flags, **variables):
         variables["TMPDIR"] = tmp_path
-        started.append(serve(["--temp", *flags], variables, cwd=tmp_path, stdout=subprocess.PIPE, text=True))
+        started.append(serve(["--temp", *flags], variables, log_file, cwd=tmp_path, stdout=subprocess.PIPE, text=True))
         return started[-1]
 
     yield start_one

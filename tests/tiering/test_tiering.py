@@ -685,7 +685,7 @@ def test_a_node_accepts_no_more_producers_than_a_trim_can_write(tmp_path):
 
         def is_rejected():
             connection.produce_to_all("busy", WIDE_PARTITIONS, wire.batch_of(next(producer_ids), 0))
-            return "rejected batches of new idempotent producers" in (node.directory / "log").read_text()
+            return "rejected batches of new idempotent producers" in node.log()
 
         eventually("the limit", is_rejected)
         assert 16_000 < next(producer_ids) * WIDE_PARTITIONS

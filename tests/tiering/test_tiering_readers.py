@@ -231,7 +231,7 @@ def test_a_share_group_stalls_while_the_tier_is_missing(cold, backup):
 def test_jobs_that_were_found_before_the_tier_went_missing_keep_their_deliveries(cold, backup):
     def has_failed():
         assert work(worker) == []
-        return (cold.directory / "log").read_text().count("cannot read records from the tier") > logged
+        return cold.log().count("cannot read records from the tier") > logged
 
     def release_first(offset, _):
         return AcknowledgeType.RELEASE if offset == 0 else AcknowledgeType.ACCEPT
@@ -239,7 +239,7 @@ def test_jobs_that_were_found_before_the_tier_went_missing_keep_their_deliveries
     configure_group(cold, "retrying", "share.delivery.count.limit=2")
     with worker_of(cold, "retrying") as worker:
         first = eventually("the first jobs", lambda: work(worker, release_first))
-    logged = (cold.directory / "log").read_text().count("cannot read records from the tier")
+    logged = cold.log().count("cannot read records from the tier")
     cold.restart()
     with worker_of(cold, "retrying") as worker:
         with without_tier(backup):

@@ -4,7 +4,7 @@ import pytest
 
 from tests.harness.clusters import cluster, known_to_all
 from tests.harness.nodes import Node, wait_for_log
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
 DAY_MS = 86_400_000
@@ -36,9 +36,8 @@ def test_longer_default_of_a_restart_is_stored(tmp_path, flags):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("binary", [BINARY, OLD_BINARY], ids=["finalized", "upgrade"])
-def test_one_node_with_a_longer_default_lengthens_topics_on_all(tmp_path, binary):
-    with cluster(tmp_path, 3, binary=binary) as nodes:
+def test_one_node_with_a_longer_default_lengthens_topics_on_all(tmp_path, first_binary):
+    with cluster(tmp_path, 3, binary=first_binary) as nodes:
         nodes[0].create("before")
         known_to_all(nodes, "before")
         restart(nodes[0], "30d")

@@ -1,7 +1,4 @@
-"""Health, tiers, mirrors and the ids of jobs survive an upgrade, and the way back.
-
-OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
-"""
+"""Health, tiers, mirrors and the ids of jobs survive an upgrade, and the way back."""
 
 import json
 import subprocess
@@ -11,7 +8,7 @@ import pytest
 from tests.harness import mirrors, tiered_topics
 from tests.harness.backups import Backup
 from tests.harness.clusters import cluster, healthy, known_to_all
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.queues import Queue
 from tests.harness.records import values
 from tests.harness.waiting import eventually
@@ -98,22 +95,21 @@ def check_and_add(features, node):
         feature.add(node)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
-def test_tiers_mirrors_and_ids_of_jobs_continue_with_either_version(tmp_path, size):
+def test_tiers_mirrors_and_ids_of_jobs_continue_with_either_version(tmp_path, size, old_binary):
     backup = Backup(tmp_path, encrypted=True)
     with (
-        cluster(tmp_path / "source", binary=OLD_BINARY) as [source],
-        cluster(tmp_path / "target", size, backup.flags(), binary=OLD_BINARY) as nodes,
+        cluster(tmp_path / "source", binary=old_binary) as [source],
+        cluster(tmp_path / "target", size, backup.flags(), binary=old_binary) as nodes,
     ):
         mirrored = MirroredTopic(source, nodes[0])
         features = [TieredTopic(nodes), mirrored, QueueWithIds(nodes)]
-        with mirrored.pair.running(binary=OLD_BINARY):
+        with mirrored.pair.running(binary=old_binary):
             for feature in features:
                 feature.add(nodes[0])
 
         # The mirror runs while the nodes change, and gets their version after them.
-        for previous, binary in (OLD_BINARY, BINARY), (BINARY, OLD_BINARY), (OLD_BINARY, BINARY):
+        for previous, binary in (old_binary, BINARY), (BINARY, old_binary), (old_binary, BINARY):
             with mirrored.pair.running(binary=previous):
                 # A mirror needs both clusters for its start.
                 mirrored.add(nodes[0])
@@ -137,18 +133,17 @@ def test_tiers_mirrors_and_ids_of_jobs_continue_with_either_version(tmp_path, si
         backup.run("backup", "verify")
 
 
-@pytest.mark.long
-def test_health_of_either_version_judges_nodes_of_both(tmp_path):
+def test_health_of_either_version_judges_nodes_of_both(tmp_path, old_binary):
     def agree(is_healthy):
         reports = [node.get("cluster") for node in nodes]
-        for binary in OLD_BINARY, BINARY:
+        for binary in old_binary, BINARY:
             words = [binary, "cluster", "health", "--json", "-b", nodes[0].kafka]
             reports.append(json.loads(subprocess.run(words, capture_output=True, timeout=120).stdout))
         if is_healthy:
             return all(report["healthy"] and report.get("nodes_that_may_stop") != [] for report in reports)
         return all("mails/0" in str(report["problems"]) for report in reports)
 
-    with cluster(tmp_path, 3, binary=OLD_BINARY) as nodes:
+    with cluster(tmp_path, 3, binary=old_binary) as nodes:
         nodes[0].restart(BINARY)
         eventually("health in a mixed cluster", lambda: agree(True))
         # This topic takes no dead letters.

@@ -1,7 +1,4 @@
-"""Queues, backups and the journal survive an upgrade, and the way back.
-
-OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
-"""
+"""Queues, backups and the journal survive an upgrade, and the way back."""
 
 import json
 import os
@@ -14,7 +11,7 @@ import pytest
 from tests.harness.backups import Backup
 from tests.harness.clusters import cluster, healthy, known_to_all
 from tests.harness.nodes import Node, supervised
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.queues import Queue
 from tests.harness.records import values
 from tests.harness.waiting import eventually
@@ -35,14 +32,13 @@ def recovered_queue(binary, backup, point, directory):
         return ready, queue.describe()["delayed"], values(queue.dead_letters.peek())
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
-def test_queues_and_backups_continue_with_either_version(tmp_path, size):
+def test_queues_and_backups_continue_with_either_version(tmp_path, size, old_binary):
     backup = Backup(tmp_path, encrypted=True)
-    with cluster(tmp_path, size, flags=backup.flags(), binary=OLD_BINARY) as nodes:
+    with cluster(tmp_path, size, flags=backup.flags(), binary=old_binary) as nodes:
         queue = Queue.create(nodes, "mails", partitions=1)
         letters, points = [], []
-        for step, (binary, node) in enumerate((binary, node) for binary in (BINARY, OLD_BINARY, BINARY) for node in nodes):
+        for step, (binary, node) in enumerate((binary, node) for binary in (BINARY, old_binary, BINARY) for node in nodes):
             queue.send(f"good {step}", f"bad {step}")
             queue.send(f"later {step}", delay=DAY_SECONDS)
             good, bad = queue.take(2)
@@ -69,7 +65,7 @@ def test_queues_and_backups_continue_with_either_version(tmp_path, size):
         assert {point["point"] for point in history["points"]} >= set(points)
 
     # Each version restores a point that the other one has written.
-    for binary, step in (OLD_BINARY, size - 1), (BINARY, 2 * size - 1):
+    for binary, step in (old_binary, size - 1), (BINARY, 2 * size - 1):
         restored = recovered_queue(binary, backup, points[step], tmp_path / f"restored-{step}")
         assert restored == ([f"ready {step}"], step + 1, letters[: step + 1])
 
@@ -92,13 +88,12 @@ def freeze_with_unwritten_records(node, written):
     return True
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
-def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path, size):
-    with cluster(tmp_path, size, binary=OLD_BINARY) as nodes:
+def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path, size, old_binary):
+    with cluster(tmp_path, size, binary=old_binary) as nodes:
         path, written = nodes[0].create("many", PARTITIONS), []
         known_to_all(nodes, "many")
-        for binary in (BINARY, OLD_BINARY, BINARY):
+        for binary in (BINARY, old_binary, BINARY):
             for _ in range(5):
                 append_to_each_partition(nodes[0], written)
             eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
@@ -113,9 +108,8 @@ def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path,
                 assert values(record for record in records if record["partition"] == number) == written
 
 
-@pytest.mark.long
-def test_no_offset_is_used_again_before_the_upgrade_is_finalized(tmp_path):
-    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
+def test_no_offset_is_used_again_before_the_upgrade_is_finalized(tmp_path, old_binary):
+    with cluster(tmp_path, binary=old_binary) as [node]:
         path = node.create("t", PARTITIONS)
         node.restart(BINARY)
         for number in range(20):

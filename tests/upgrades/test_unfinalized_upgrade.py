@@ -1,25 +1,17 @@
-"""What the command line does with a cluster that has not finalized the level of the previous release.
-
-OLD_BIN names the binary of that release.
-"""
+"""What the command line does with a cluster that has not finalized the level of the previous release."""
 
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.harness.clusters import cluster, healthy
-from tests.harness.programs import BINARY, OLD_BINARY
 from tests.harness.waiting import eventually
 
 
-@pytest.mark.slow
-@pytest.mark.skipif(OLD_BINARY == BINARY, reason="this version serves no clients at such a level")
-def test_commands_name_the_step_until_the_upgrade_is_finalized(tmp_path: Path) -> None:
+def test_commands_name_the_step_until_the_upgrade_is_finalized(tmp_path: Path, old_binary: str) -> None:
     # A single node would begin at its highest level.
     flags = ["--finalize-upgrade-delay", "none"]
     with (
-        cluster(tmp_path / "old", 2, flags, binary=OLD_BINARY, is_awaited=False) as nodes,
+        cluster(tmp_path / "old", 2, flags, binary=old_binary, is_awaited=False) as nodes,
         cluster(tmp_path / "new") as [target],
     ):
         old = nodes[0]

@@ -1,14 +1,11 @@
-"""Logins, schemas, open transactions and offsets of the consumer protocol survive an upgrade, and the way back.
-
-OLD_BIN names the binary of the previous release. Without it, the nodes are only restarted.
-"""
+"""Logins, schemas, open transactions and offsets of the consumer protocol survive an upgrade, and the way back."""
 
 import pytest
 from confluent_kafka import Consumer, Producer
 
 from tests.harness.clusters import cluster, healthy, known_to_all
 from tests.harness.nodes import kafka_settings
-from tests.harness.programs import BINARY, OLD_BINARY
+from tests.harness.programs import BINARY
 from tests.harness.records import values
 from tests.harness.registry import Registry, body, record
 from tests.harness.schema_tables import TABLES, table
@@ -36,17 +33,16 @@ def begin_with(producer, value):
     assert producer.flush(WAIT_SECONDS) == 0
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 3])
-def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
-    with cluster(tmp_path, size, logins=True, binary=OLD_BINARY) as nodes:
+def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size, old_binary):
+    with cluster(tmp_path, size, logins=True, binary=old_binary) as nodes:
         path = nodes[0].create("orders")
         known_to_all(nodes, "orders")
         settings = kafka_settings(nodes[0]) | {"bootstrap.servers": ",".join(node.kafka for node in nodes)}
         producer = Producer(settings | {"transactional.id": "shop", "transaction.timeout.ms": 600_000})
         producer.init_transactions(WAIT_SECONDS)
         schema_ids, committed = [], []
-        for binary, node in [(binary, node) for binary in (BINARY, OLD_BINARY, BINARY) for node in nodes]:
+        for binary, node in [(binary, node) for binary in (BINARY, old_binary, BINARY) for node in nodes]:
             value = f"order {len(committed)}"
             schema_ids.append(Registry(node).register("orders-value", record(doc=value)))
             begin_with(producer, "aborted")
@@ -66,12 +62,11 @@ def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
         eventually("the last record", lambda: values(nodes[0].read(path)) == committed)
 
 
-@pytest.mark.long
-def test_schemas_keep_their_ids_in_either_version(tmp_path):
+def test_schemas_keep_their_ids_in_either_version(tmp_path, old_binary):
     bodies = [body(schema, kind) for kind, rows in TABLES.items() for row in rows for schema in row[1:3]]
     bodies.append(body("int", metadata={"properties": {"a": "b"}}))
     bodies += [{"schemaType": kind, "schema": row["schema"]} for kind, rows in table("syntax").items() for row in rows.values()]
-    with cluster(tmp_path, binary=OLD_BINARY) as [node]:
+    with cluster(tmp_path, binary=old_binary) as [node]:
 
         def register(prefix, contents):
             return [
@@ -83,5 +78,5 @@ def test_schemas_keep_their_ids_in_either_version(tmp_path):
         assert len(set(ids)) > 100
         node.restart(BINARY)
         assert register("old", bodies) == register("new", bodies) == ids
-        node.restart(OLD_BINARY)
+        node.restart(old_binary)
         assert register("new", bodies) == ids

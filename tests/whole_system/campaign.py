@@ -16,8 +16,11 @@ from pathlib import Path
 
 from tests.whole_system.expert import schedule as expert
 from tests.whole_system.newcomer import schedule as newcomer
+from tests.whole_system.upgrade import schedule as upgrade
 
-KINDS = {"expert": expert.Schedule, "newcomer": newcomer.Schedule}
+KINDS = {"expert": expert.Schedule, "newcomer": newcomer.Schedule, "upgrade": upgrade.Schedule}
+# An upgrade needs the previous release.
+DEFAULT_KINDS = ["expert", "newcomer"]
 
 
 def run_life(kind, seed, directory):
@@ -48,13 +51,13 @@ def print_pairs(kind, pairs):
 
 def main():
     parser = argparse.ArgumentParser(prog="ci/chaos/whole-system", description=__doc__)
-    parser.add_argument("--kind", choices=KINDS, help="default: both")
+    parser.add_argument("--kind", choices=KINDS, help=f"default: {' and '.join(DEFAULT_KINDS)}")
     parser.add_argument("--minutes", type=float, default=0, help="after this time, only the first system of a kind starts")
     parser.add_argument(
         "--seed", type=int, default=os.environ.get("LAMINARMQ_SEED", random.getrandbits(32)), help="the first one"
     )
     options = parser.parse_args()
-    kinds = [options.kind] if options.kind else list(KINDS)
+    kinds = [options.kind] if options.kind else DEFAULT_KINDS
     deadline, logs = time.monotonic() + 60 * options.minutes, Path(tempfile.mkdtemp(prefix="laminarmq-whole-system-"))
     pairs, rounds, systems, failed = collections.Counter(), 0, 0, []
     for kind, seed in ((kind, seed) for seed in itertools.count(options.seed) for kind in kinds):

@@ -7,6 +7,7 @@ import shlex
 import threading
 import time
 
+from tests.harness import panics
 from tests.whole_system.ledger import Finding, require
 from tests.whole_system.system import Refused
 
@@ -78,8 +79,7 @@ class Watch:
     def check(self):
         """Raises what the applications have found, and a stall during which health was green."""
         self.system.supervise()
-        for node in [node for cluster in self.system.clusters for node in cluster.nodes]:
-            require("panicked" not in (node.directory / "log").read_text(errors="replace"), f"{node.name} has panicked")
+        panics.check_logs()
         self.raise_findings()
         for application in self.applications:
             stalled = min(time.monotonic() - application.progressed_at, self.green_seconds(application))

@@ -7,6 +7,7 @@ import time
 import traceback
 from pathlib import Path
 
+from tests.harness import panics
 from tests.whole_system.application import QUEUE
 from tests.whole_system.health import Watch
 from tests.whole_system.ledger import Finding, Ledger, require
@@ -82,6 +83,7 @@ def live(kind, schedule, directory):
             life.check_ledger()
         except Refused as refusal:
             raise Finding(f"the records cannot be read: {refusal}") from refusal
+    panics.check_logs()
 
 
 def main(kind, schedule_of):

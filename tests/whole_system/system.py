@@ -9,6 +9,7 @@ import secrets
 import subprocess
 import time
 
+from tests.harness import panics
 from tests.harness.faulty_s3 import error, faulty_s3
 from tests.harness.neighbours import SlowLink
 from tests.harness.nodes import ADMIN, Node
@@ -177,6 +178,7 @@ def run_program(command, variables, input="", seconds=60):
         result = subprocess.run(words, env=variables, input=input, capture_output=True, text=True, timeout=seconds)
     except subprocess.TimeoutExpired as timeout:
         raise Refused(f"{words[1:3]} has not ended") from timeout
+    panics.check(result.stderr, words)
     if result.returncode:
         raise Refused(f"{words[1:3]}: {result.stderr.strip()}")
     return result

@@ -10,6 +10,8 @@ from pathlib import Path
 
 from tools import DEADLINE_SECONDS, PACKAGING, Failed, run
 
+from tests.harness import panics
+
 BINARY = os.environ["LAMINARMQ_BIN"]
 USER = 65532
 DATA = "/var/lib/laminarmq"
@@ -86,8 +88,7 @@ class Container:
         return ["ip", "netns", "exec", self.name, "sh", "-ec", "\n".join(map(shlex.join, steps))]
 
     def start(self, arguments):
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(self.command(arguments), env=self.variables, stdout=log, stderr=log)
+        self.process = panics.start(self.command(arguments), self.log, env=self.variables)
 
     def execute(self, *arguments, input=""):
         return run(*self.command(arguments), env=self.variables, input=input)
@@ -124,3 +125,4 @@ class Container:
         self.process.wait()
         run("ip", "netns", "delete", self.name)
         print(self.log, *self.log.read_text().splitlines()[-8:], sep="\n")
+        panics.check_logs()

@@ -12,6 +12,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from tests.harness import panics
+
 HERE = Path(__file__).parent
 ROOT = HERE.parents[2]
 ADDRESSES = {name: f"172.18.0.{number}" for number, name in enumerate(["kafka", "kafka-1", "kafka-2", "kafka-3", "init"], 2)}
@@ -89,6 +91,7 @@ class Container:
             words = [*unshare, *enter, "--", *self.with_environment, *command]
             self.process = self.engine.spawn(words, stdin=subprocess.PIPE, stdout=log, stderr=log)
         self.engine.cleanup.callback(lambda: print(f"log of {self.name}:\n{self.log()}"))
+        self.engine.cleanup.callback(lambda: panics.check(self.log(), self.name))
         self.wait_for("^mounted")
         self.pid = int(subprocess.check_output(["pgrep", "--parent", str(self.process.pid)]))
         self.engine.cleanup.callback(self.stop, signal.SIGKILL)

@@ -1,6 +1,5 @@
 """A running cluster becomes secure node by node under load, as in docs/operations/security.md, without a lost record."""
 
-import os
 import socket
 import struct
 
@@ -9,12 +8,10 @@ import secured
 import traffic
 from secured import Login, want, write
 
-OLD = os.environ.get("OLD_BIN")
-
 
 class Cluster:
-    def __init__(self, directory):
-        self.nodes = common.cluster(directory, binary=OLD or common.BINARY)
+    def __init__(self, directory, first_binary):
+        self.nodes = common.cluster(directory, binary=first_binary)
         self.founding = [list(node.arguments) for node in self.nodes]
         self.plain = [node.address for node in self.nodes]
         self.secure = [f"127.0.0.1:{port}" for port in common.free_ports(3)]
@@ -48,15 +45,15 @@ def describes_cluster(port):
             return False
 
 
-def main(directory):
-    cluster = Cluster(directory)
+def main(directory, old=None):
+    cluster = Cluster(directory, old or common.BINARY)
     plain, secure = ",".join(cluster.plain), ",".join(cluster.secure)
     common.start_all(cluster.nodes)
     for topic in ("before", "after"):
         common.run(plain, "topic", "create", topic, "-p", str(traffic.PARTITIONS), "-r", "3")
     before = traffic.Writer({"bootstrap.servers": plain}, "before", patient=True)
     cluster.writers = [before]
-    if OLD:
+    if old:
         cluster.restart_each([], lambda plain, _: plain, cluster.plain)
     common.eventually("the finalized level", lambda: common.succeeds(plain, "cluster", "finalize-upgrade"))
     # A node describes its cluster only once it has the registry of the nodes.
@@ -83,4 +80,4 @@ def main(directory):
     want(not any(map(describes_cluster, cluster.node_ports)), "a restart has opened a port for nodes")
     for node in cluster.nodes:
         node.stop()
-    return f"{'upgraded and ' if OLD else ''}secured node by node, with {written} writes"
+    return f"{'upgraded and ' if old else ''}secured node by node, with {written} writes"

@@ -14,9 +14,9 @@ sys.path += [str(CI / "drills"), str(CI / "ecosystem")]
 import common  # noqa: E402
 
 SHORT = ["clients", "flood", "rotation", "adoption"]
-LONG = ["settings", "kafka", "applications"]
-# The name of the check `kafka` is also that of a client's package.
-MODULES = {name: name for name in SHORT + LONG} | {"kafka": "beside_kafka"}
+LONG = ["settings", "kafka", "applications", "upgrade"]
+# The name of the check `kafka` is also that of a client's package, and `upgrade` that of a drill.
+MODULES = {name: name for name in SHORT + LONG} | {"kafka": "beside_kafka", "upgrade": "upgrade_adoption"}
 AT_ONCE = 2
 
 
@@ -26,11 +26,12 @@ def run(name):
         # Brokers leave a pointer to their login there, and commands look for profiles.
         os.environ.update(XDG_STATE_HOME=f"{directory}/state", XDG_CONFIG_HOME=f"{directory}/config")
         try:
-            result, passed = importlib.import_module(MODULES[name]).main(Path(directory)), True
-        except common.Failed as failure:
+            try:
+                result, passed = importlib.import_module(MODULES[name]).main(Path(directory)), True
+            finally:
+                common.kill_all()
+        except (common.Failed, AssertionError) as failure:
             result, passed = f"FAILED: {failure}", False
-        finally:
-            common.kill_all()
     return f"{name}: {result} ({time.monotonic() - started:.1f} s)", passed
 
 

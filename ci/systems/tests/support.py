@@ -3,8 +3,11 @@ import json
 import os
 import select
 import subprocess
+import tempfile
 import time
 from pathlib import Path
+
+from tests.harness import panics
 
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = Path(os.environ["CARGO_TARGET_DIR"])
@@ -39,14 +42,18 @@ def wait_until(condition):
 @contextlib.contextmanager
 def serving(*command):
     """Yields the address of the broker, and expects it to stop cleanly."""
-    broker = subprocess.Popen([*command, "--log-format", "json"], stdout=subprocess.PIPE, env=CLEAN, cwd="/")
-    try:
-        yield json.loads(read_line(broker))["ready"]["kafka"]
-        broker.terminate()
-        assert broker.wait(WAIT_SECONDS) == 0
-    finally:
-        broker.kill()
-        broker.wait()
+    with tempfile.NamedTemporaryFile("r") as log:
+        broker = panics.start([*command, "--log-format", "json"], log.name, stdout=subprocess.PIPE, env=CLEAN, cwd="/")
+        try:
+            yield json.loads(read_line(broker))["ready"]["kafka"]
+            broker.terminate()
+            assert broker.wait(WAIT_SECONDS) == 0
+        finally:
+            broker.kill()
+            broker.wait()
+            # pytest shows it after a failure.
+            print(log.read())
+            panics.check_logs()
 
 
 def assert_first_record(address, *program):

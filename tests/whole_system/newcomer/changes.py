@@ -1,14 +1,12 @@
 """What the newcomer changes, with the commands and flags of the README. No mishap happens meanwhile."""
 
-import shlex
 import time
 
 from tests.harness.nodes import LINES
 from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
-from tests.whole_system import calls, ticks
+from tests.whole_system import ticks
 from tests.whole_system.application import QUEUE, Growth, last_point
-from tests.whole_system.health import commands_of
 from tests.whole_system.newcomer.applications import PythonProducer
 from tests.whole_system.newcomer.system import NewcomerMember
 from tests.whole_system.system import SHOP, persistently
@@ -25,23 +23,6 @@ def upgrade(life, _):
     life.restart_nodes()
     # The cluster would do this by itself after a day.
     life.run("cluster", "finalize-upgrade")
-    if len(life.cluster.nodes) > 1:
-        follow_reminders(life)
-        begin_payments(life)
-    life.is_upgraded = True
-    # The previous release has neither schedules nor rates.
-    ticks.set_up(life.cluster)
-    calls.set_up(life.cluster)
-    life.start_applications([kind(life.system, life.ledger) for kind in [ticks.Ticks, calls.Calls]])
-
-
-def follow_reminders(life):
-    """An earlier release has not recorded who chose a number of replicas, so the operator decides about its topics."""
-    life.watch.await_recovery(has_one_mishap=True)
-    for command in commands_of(persistently("health", lambda: life.cluster.call("GET", "cluster"))["reminders"]):
-        print(f"   running `{command}`", flush=True)
-        life.run(*shlex.split(command))
-        life.has_chosen_replicas = True
 
 
 def grow(life, _):
@@ -52,12 +33,7 @@ def grow(life, _):
         node = NewcomerMember(cluster, number)
         node.flags = persistently("a token", lambda node=node: cluster.join_flags(node))
         cluster.nodes.append(node.start().ready())
-    if life.is_upgraded:
-        begin_payments(life)
-
-
-def begin_payments(life):
-    """Its producer creates a topic that has had three replicas from its start."""
+    # This producer creates a topic that has had three replicas from its start.
     life.add_client(PythonProducer, "payments")
 
 
@@ -75,10 +51,9 @@ def secure(life, _):
         lines = cluster.kcat_file.read_text().splitlines()
         cluster.login = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
         life.run("acl", "create", "--principal", SHOP[0], "--produce", "--consume", "--topic", "*", "--group", "*")
-        if life.is_upgraded:
-            # The author of the schedule had no login. The user who resumes it takes that place.
-            ticks.change(cluster, "pause")
-            ticks.change(cluster, "resume")
+        # The author of the schedule had no login. The user who resumes it takes that place.
+        ticks.change(cluster, "pause")
+        ticks.change(cluster, "resume")
 
 
 def security_file(cluster, name):
@@ -130,9 +105,6 @@ def raise_retention(life, choices):
 def shrink(life, choices):
     cluster = life.cluster
     leaving = choices.sample(cluster.nodes, choices.choice([1, 2, 2]))
-    if life.has_chosen_replicas:
-        for topic in [*life.ledger.topics.keys() - {"payments"}, QUEUE, f"dlq.{QUEUE}"]:
-            life.run("topic", "alter-replication", topic, "-r", 3 - len(leaving))
     for node in leaving:
         cluster.nodes = [other for other in cluster.nodes if other is not node]
         life.repeat(f"the removal of {node.name}", lambda node=node: remove_node(cluster, node))

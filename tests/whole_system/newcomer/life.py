@@ -5,7 +5,8 @@ import logging
 import random
 import time
 
-from tests.whole_system import ticks
+from tests.harness.programs import BINARY
+from tests.whole_system import calls, ticks
 from tests.whole_system.application import QUEUE
 from tests.whole_system.ledger import Topic, check_acknowledged, check_records
 from tests.whole_system.life import Life, main
@@ -22,11 +23,10 @@ MAY_REPEAT = ["orders", "payments", "clicks"]
 
 
 class NewcomerLife(Life):
-    def __init__(self, directory, _, stack):
+    def __init__(self, directory, _, stack, binary=BINARY):
         logging.basicConfig(filename=directory / "kafka-python.log", level=logging.INFO, format=LOG_FORMAT)
-        super().__init__(NewcomerSystem(directory, stack))
+        super().__init__(NewcomerSystem(directory, stack, binary))
         self.cluster = self.system.main
-        self.is_upgraded = self.has_chosen_replicas = False
         # The last check waits for this time, by which retention would have deleted the old record.
         self.checks_at = 0
         self.run("topic", "create", "orders", "-p", ORDER_PARTITIONS)
@@ -40,6 +40,9 @@ class NewcomerLife(Life):
         self.await_condition("the first commit", lambda: len(commits) == ORDER_PARTITIONS)
         for writer in WRITERS:
             self.add_client(*writer)
+        ticks.set_up(self.cluster)
+        calls.set_up(self.cluster)
+        self.start_applications([kind(self.system, self.ledger) for kind in [ticks.Ticks, calls.Calls]])
         self.watch.await_recovery(has_one_mishap=True)
 
     def run(self, *words):

@@ -4,11 +4,9 @@ import random
 
 from tests.whole_system import schedule
 
-CHANGES = ["grow", "upgrade", "secure", "back_up", "add_partitions", "raise_retention"]
+CHANGES = ["grow", "secure", "back_up", "add_partitions", "raise_retention"]
 LAST_CHANGE = "shrink"
-# The faults of an earlier release are no findings, so it gets only mishaps that every release survives.
-EARLY_MISHAPS = ["kill", "freeze"]
-MISHAPS = [*EARLY_MISHAPS, "wrong_clock", "full_disk"]
+MISHAPS = ["kill", "freeze", "wrong_clock", "full_disk"]
 CLUSTER_MISHAPS = ["lost_disk", "lonely_leader"]
 BACKUP_MISHAPS = ["store_away", "deleted_topic", "deleted_queue"]
 
@@ -19,18 +17,9 @@ class Round(schedule.Round):
 
 
 def is_useful(changes):
-    """Most mishaps need three nodes and the new binary. The backup follows `--secure`, as in the README."""
+    """Most mishaps need three nodes. The backup follows `--secure`, as in the README."""
     place = changes.index
-    is_early = place("grow") < 4 and place("upgrade") < 2
-    return is_early and place("upgrade") < place("raise_retention") and place("secure") < place("back_up")
-
-
-def possible_mishaps(done):
-    if "upgrade" not in done:
-        return EARLY_MISHAPS
-    is_cluster = "grow" in done and LAST_CHANGE not in done
-    # Fewer rounds allow these, so they have more weight.
-    return MISHAPS + CLUSTER_MISHAPS * 3 * is_cluster + BACKUP_MISHAPS * 3 * ("back_up" in done)
+    return place("grow") < 3 and place("secure") < place("back_up")
 
 
 class Schedule(schedule.Schedule):
@@ -39,13 +28,24 @@ class Schedule(schedule.Schedule):
 
     @classmethod
     def of(cls, seed):
-        choices, changes = random.Random(seed), list(CHANGES)
+        choices = random.Random(seed)
+        changes = cls.choose_changes(choices)
+        rounds = []
+        for number, change in enumerate(changes, 1):
+            mishap = choices.choice(cls.possible_mishaps(changes[:number]))
+            rounds.append(Round(change, (mishap,), choices.randrange(3, 15), choices.getrandbits(32)))
+        return cls(1, tuple(rounds))
+
+    @classmethod
+    def choose_changes(cls, choices):
+        changes = list(CHANGES)
         choices.shuffle(changes)
         while not is_useful(changes):
             choices.shuffle(changes)
-        changes.append(LAST_CHANGE)
-        rounds = []
-        for number, change in enumerate(changes, 1):
-            mishap = choices.choice(possible_mishaps(changes[:number]))
-            rounds.append(Round(change, (mishap,), choices.randrange(3, 15), choices.getrandbits(32)))
-        return cls(1, tuple(rounds))
+        return [*changes, LAST_CHANGE]
+
+    @classmethod
+    def possible_mishaps(cls, done):
+        is_cluster = "grow" in done and LAST_CHANGE not in done
+        # Fewer rounds allow these, so they have more weight.
+        return MISHAPS + CLUSTER_MISHAPS * 3 * is_cluster + BACKUP_MISHAPS * 3 * ("back_up" in done)

@@ -3,7 +3,6 @@
 import http.client
 import ssl
 
-from tests.harness.programs import OLD_BINARY
 from tests.whole_system.system import Cluster, Member, Refused, System
 
 
@@ -30,8 +29,8 @@ class NewcomerMember(Member):
 class NewcomerCluster(Cluster):
     member = NewcomerMember
 
-    def __init__(self, system):
-        self.binary = OLD_BINARY
+    def __init__(self, system, binary):
+        self.binary = binary
         # With `--secure`: the name and the password of the administrator, and what `user create` prints for the applications.
         self.admin, self.tls, self.login = None, None, {}
         self.ca_file, self.kcat_file = system.directory / "ca.pem", system.directory / "kcat.conf"
@@ -57,9 +56,9 @@ class NewcomerCluster(Cluster):
 
 
 class NewcomerSystem(System):
-    def __init__(self, directory, stack):
+    def __init__(self, directory, stack, binary):
         super().__init__(directory, stack)
-        self.main = NewcomerCluster(self)
+        self.main = NewcomerCluster(self, binary)
 
     def operator_variables(self, brokers):
         variables = super().operator_variables(brokers)

@@ -8,6 +8,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::binary::remove_settings;
+use crate::panics::assert_no_panic;
 use crate::{Deadline, binary, run};
 
 /// The text that `serve` prints on its standard output once clients can connect; the address follows.
@@ -314,13 +315,14 @@ impl BrokerProcess {
     /// Starts the broker again without waiting until it is ready.
     ///
     /// # Panics
-    /// If it is still running.
+    /// If it is still running, or has logged a panic.
     #[track_caller]
     pub fn begin_restart(&mut self) {
         assert!(
             self.child.is_none(),
             "stop the broker before you restart it"
         );
+        self.output.assert_no_panic();
         let (child, output) = spawn(self.builder.command());
         self.child = Some(child);
         self.output = output;
@@ -392,6 +394,8 @@ impl Drop for BrokerProcess {
                 "--- last lines of the broker's output\n{}---",
                 self.output.tail()
             );
+        } else {
+            self.output.assert_no_panic();
         }
     }
 }
@@ -424,6 +428,13 @@ impl Output {
         // may keep the stream open; after the timeout the lines read so far are used.
         let ended = || (Arc::strong_count(&self.lines) == 1).then_some(());
         drop(Deadline::seconds(5).wait_for("the output ends", ended));
+    }
+
+    /// The process must have exited.
+    #[track_caller]
+    fn assert_no_panic(&self) {
+        self.wait_for_end();
+        assert_no_panic(&self.text());
     }
 
     fn with_lines<T>(&self, look: impl FnOnce(&[String]) -> T) -> T {

@@ -1,4 +1,6 @@
 use super::*;
+use crate::commands::broker::Running;
+use crate::commands::said;
 use crate::{TestDir, eventually};
 
 /// Starts a shell script in place of the broker.
@@ -103,6 +105,47 @@ fn killing_a_crashed_broker_fails_the_test() {
         text.contains("exited before it was killed, exit status: 3"),
         "{text}"
     );
+}
+
+/// What a broker logs for a panic: as text, and as JSON.
+const PANICS: [&str; 2] = [
+    "thread 'io' panicked at a.rs:1:1:",
+    r#"{"level":"ERROR","message":"a panic: no"}"#,
+];
+
+#[test]
+fn a_broker_that_logs_a_panic_and_goes_on_fails_the_test() {
+    let dir = TestDir::new("broker");
+    for line in PANICS {
+        // Only its first start has the panic.
+        let script = "[ ! -e panic ] || { cat panic >&2; rm panic; }; echo ready kafka=127.0.0.1:4567; exec sleep 600";
+        let start = || {
+            std::fs::write(dir.join("panic"), format!("{line}\n")).expect("written");
+            start_script(&dir, script)
+        };
+        assert!(panic_text(|| drop(start())).contains(line));
+        let restart = || {
+            let mut broker = start();
+            broker.kill9();
+            broker.restart();
+        };
+        assert!(panic_text(restart).contains(line));
+    }
+}
+
+#[test]
+fn a_command_that_logs_a_panic_fails_the_test() {
+    for line in PANICS {
+        let command = || {
+            let mut command = Command::new("sh");
+            command.args(["-c", "echo \"$0\" >&2; echo logged", line]);
+            command
+        };
+        let running = || drop(Running::start(&mut command()).line());
+        assert!(panic_text(running).contains(line));
+        assert!(panic_text(|| drop(said(&mut command()))).contains(line));
+        assert!(panic_text(|| drop(run(&mut command(), Deadline::seconds(30)))).contains(line));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! All helpers keep these rules:
 //! - Every wait has a deadline, and waits for a condition instead of sleeping.
 //! - A process started here is killed when its handle is dropped, also when the test panics.
+//! - A process that logs a panic fails the test, at the latest when its handle is dropped.
 //! - A helper that fails panics with the details. A missing tool fails the test; it is never skipped.
 
 mod binary;
@@ -13,6 +14,7 @@ pub mod commands;
 mod fixtures;
 mod journal;
 mod kcat;
+mod panics;
 mod ports;
 pub mod power_cut;
 mod process;
@@ -28,6 +30,7 @@ pub use client::{Client, StoredBatch, produce_request};
 pub use fixtures::{unpack_data_v1, unpack_release};
 pub use journal::{Entry, JournalReader, JournalWriter};
 pub use kcat::kcat;
+pub use panics::assert_no_panic_in_process;
 pub use ports::{free_addresses, free_port_block};
 pub use process::{Finished, run, run_with_input};
 pub use small_disk::SmallDisk;

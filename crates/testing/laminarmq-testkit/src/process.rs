@@ -5,6 +5,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
 
 use crate::Deadline;
+use crate::panics::assert_no_panic;
 
 /// A command that has exited.
 #[derive(Debug)]
@@ -42,7 +43,7 @@ impl Finished {
 /// Runs a command without input.
 ///
 /// # Panics
-/// If it cannot be started, or does not exit before the deadline (then it is killed).
+/// If it cannot be started, logs a panic, or does not exit before the deadline (then it is killed).
 #[track_caller]
 pub fn run(command: &mut Command, deadline: Deadline) -> Finished {
     run_with_input(command, Vec::new(), deadline)
@@ -73,6 +74,7 @@ pub fn run_with_input(command: &mut Command, input: Vec<u8>, deadline: Deadline)
     let stdout = stdout.join().expect("the collector does not panic");
     let stderr = stderr.join().expect("the collector does not panic");
     let stderr = String::from_utf8_lossy(&stderr).into_owned();
+    assert_no_panic(&stderr);
     match status {
         Some(status) => Finished {
             status,

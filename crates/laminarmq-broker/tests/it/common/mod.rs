@@ -18,6 +18,7 @@ use laminarmq_kafka::messages::{
 };
 use laminarmq_kafka::{ErrorCode, Request, decode_response, encode_request};
 use laminarmq_security::Stream;
+use laminarmq_testkit::assert_no_panic_in_process;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -36,9 +37,11 @@ pub(crate) async fn in_time<F: Future>(what: &str, future: F) -> F::Output {
 }
 
 async fn within<F: Future>(deadline: Duration, what: &str, future: F) -> F::Output {
-    timeout(deadline, future)
-        .await
-        .unwrap_or_else(|_| panic!("{what} took too long"))
+    // The first call, which precedes the first broker, begins to note panics.
+    assert_no_panic_in_process();
+    let output = timeout(deadline, future).await;
+    assert_no_panic_in_process();
+    output.unwrap_or_else(|_| panic!("{what} took too long"))
 }
 
 /// Separates two probes of a condition.

@@ -228,9 +228,6 @@ impl Chaos {
 
     /// Restarts these nodes, which have exited.
     fn restart(&mut self, places: &[usize]) {
-        for &place in places {
-            assert_no_panic(&self.cluster, place);
-        }
         self.cluster.restart(places);
     }
 }
@@ -244,23 +241,12 @@ fn id(place: usize) -> usize {
     place + 1
 }
 
-/// Must be called before a restart, which clears the output.
-pub(crate) fn assert_no_panic(cluster: &TestCluster, place: usize) {
-    let output = cluster.brokers[place].output();
-    assert!(
-        !output.contains("panicked"),
-        "node {}:\n{output}",
-        id(place)
-    );
-}
-
 /// Shuts down a broker cleanly, and waits for its exit.
 pub(crate) fn shut_down(cluster: &mut TestCluster, place: usize) {
     let broker = &mut cluster.brokers[place];
     broker.sigterm();
     let status = broker.wait_for_exit();
     assert!(status.success(), "{status}:\n{}", broker.output());
-    assert_no_panic(cluster, place);
 }
 
 /// Compares the logs with the delivered records: with all nodes, and without each of them. Then stops the brokers.

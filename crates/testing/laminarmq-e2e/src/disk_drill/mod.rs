@@ -21,9 +21,7 @@ use laminarmq_testkit::{
     Client, Deadline, Finished, Stopwatch, TestDir, eventually, laminarmq, pause, run,
 };
 
-use crate::chaos::{
-    PARTITIONS, TOPIC, assert_no_panic, check_with_each_node_away, others, shut_down,
-};
+use crate::chaos::{PARTITIONS, TOPIC, check_with_each_node_away, others, shut_down};
 use crate::load;
 use clients::{Activity, Clients};
 use hung_disk::HungDisk;
@@ -115,7 +113,6 @@ impl DiskDrill {
             self.wait_until_healthy();
             shut_down(&mut self.cluster, place);
         }
-        assert_no_panic(&self.cluster, place);
         self.cluster.restart(&[place]);
         self.wait_until_verified(place, &log);
         self.end_row(&clock);

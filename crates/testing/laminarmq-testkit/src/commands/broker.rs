@@ -1,6 +1,6 @@
 //! A real `laminarmq serve`, killed when dropped.
 
-use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use rustix::io::ioctl_fionread;
 use rustix::process::{Pid, Signal, kill_process};
+use tempfile::NamedTempFile;
 
 use super::{Said, laminarmq, said};
+use crate::panics::assert_no_panic;
 
 /// Far longer than anything here takes, so that a busy host causes no failure.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -20,14 +22,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Running {
     child: Child,
     lines: Receiver<String>,
-    stderr: Option<thread::JoinHandle<String>>,
+    /// A file, because a child of a killed process would keep a pipe open.
+    stderr: NamedTempFile,
 }
 
 impl Running {
     pub fn start(command: &mut Command) -> Self {
+        let stderr = NamedTempFile::new().expect("a temporary file");
         let mut child = command
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stderr(stderr.as_file().try_clone().expect("a descriptor"))
             .spawn()
             .expect("the binary starts");
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
@@ -43,16 +47,10 @@ impl Running {
                 }
             }
         });
-        let mut stderr = child.stderr.take().expect("piped");
-        let stderr = thread::spawn(move || {
-            let mut text = String::new();
-            stderr.read_to_string(&mut text).expect("text");
-            text
-        });
         Self {
             child,
             lines,
-            stderr: Some(stderr),
+            stderr,
         }
     }
 
@@ -104,8 +102,12 @@ impl Running {
             rest.push('\n');
         }
         let status = self.child.wait().expect("a child can be waited for");
-        let stderr = self.stderr.take().expect("taken once");
-        (status, rest, stderr.join().expect("no panic"))
+        (status, rest, self.stderr())
+    }
+
+    fn stderr(&self) -> String {
+        let bytes = std::fs::read(&self.stderr).expect("a readable file");
+        String::from_utf8_lossy(&bytes).into_owned()
     }
 }
 
@@ -113,6 +115,7 @@ impl Drop for Running {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+        assert_no_panic(&self.stderr());
     }
 }
 

@@ -11,6 +11,8 @@ pub mod secured;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use crate::panics::assert_no_panic;
+
 /// Returns a command for the binary under test, without settings from the environment and without profiles.
 pub fn laminarmq(directory: &Path) -> Command {
     let mut command = crate::laminarmq();
@@ -40,10 +42,12 @@ pub fn said(command: &mut Command) -> Said {
         stdout,
         stderr,
     } = command.output().expect("the binary starts");
+    let stderr = String::from_utf8(stderr).expect("text");
+    assert_no_panic(&stderr);
     Said {
         code: status.code(),
         stdout: String::from_utf8(stdout).expect("text"),
-        stderr: String::from_utf8(stderr).expect("text"),
+        stderr,
     }
 }
 

@@ -1,0 +1,1 @@
+"""A newcomer who begins with the previous release."""
