@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
@@ -47,6 +47,12 @@ class Step:
     limit_seconds: int = 3600
     # It may exit with UNAVAILABLE_STATUS, which neither passes nor fails the run.
     needs_internet: bool = False
+    # Pathspecs of git. A change there makes a long step due.
+    watches: tuple[str, ...] = ()
+
+    def is_called(self, name: str) -> bool:
+        """The name of a step with parts stands for all of them."""
+        return name in (self.name, self.name.partition("/")[0])
 
 
 @dataclass(frozen=True)
@@ -127,7 +133,7 @@ def with_needs(steps: list[Step], names: Iterable[str]) -> list[Step]:
     return [step for step in steps if step.name in wanted]
 
 
-def run(steps: list[Step], capacity: Mapping[Lane, int]) -> list[Result]:
+def run(steps: list[Step], capacity: Mapping[Lane, int], on_end: Callable[[Result], None] = lambda _: None) -> list[Result]:
     """Starts earlier steps first. A failure stops only the steps that need the failed one."""
     origin, waiting = time.monotonic(), list(steps)
     running: list[Running] = []
@@ -154,6 +160,7 @@ def run(steps: list[Step], capacity: Mapping[Lane, int]) -> list[Result]:
                     sep="\n",
                     flush=True,
                 )
+                on_end(result)
     finally:
         for one in running:
             one.stop()

@@ -14,9 +14,11 @@ def test_workflows_pass_actionlint():
     assert run("actionlint", *PATH.parent.iterdir()) == ""
 
 
-def test_workflow_can_only_read():
-    for job in WORKFLOW["jobs"].values():
-        assert job.get("permissions", WORKFLOW["permissions"]) == {"contents": "read"}
+def test_workflows_can_only_read():
+    for path in PATH.parent.iterdir():
+        workflow = yaml.safe_load(path.read_text())
+        for job in workflow["jobs"].values():
+            assert job.get("permissions", workflow["permissions"]) == {"contents": "read"}, path
 
 
 def test_toolchain_is_that_of_cargo():

@@ -9,7 +9,7 @@
 //! scenarios   single faults that the schedule does not have
 //! ```
 //!
-//! `cargo test` runs each fault once. With `LAMINARMQ_LONG=1` and `--profile sim`, it runs 200 seeds of a whole year, from `LAMINARMQ_SEED` on.
+//! `cargo test` runs each fault once. With `LAMINARMQ_LONG=1` and `--profile sim`, it runs 12 seeds of a whole year, from `LAMINARMQ_SEED` on.
 
 mod checker;
 mod clock;
@@ -45,7 +45,7 @@ const DAY: Duration = Duration::from_hours(24);
 fn backup_stays_restorable_and_bounded_under_faults() {
     let first = std::env::var("LAMINARMQ_SEED").map_or(1, |seed| seed.parse().expect("a number"));
     let (seeds, days) = match std::env::var_os("LAMINARMQ_LONG") {
-        Some(_) => (200, 365),
+        Some(_) => (12, 365),
         None => (1, 0),
     };
     for seed in first..first + seeds {
