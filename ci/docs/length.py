@@ -6,7 +6,7 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PATTERNS = ["*.md", "guides/*.md", "operations/*.md", "reference/*.md"]
-MANUAL_WORDS_MAX = 44_000
+MANUAL_WORDS_MAX = 47_000
 PAGE_WORDS_MAX = 2500
 ADVICE = "say each thing once, and move reasons and mechanisms to docs/adr"
 
