@@ -43,7 +43,8 @@ pub struct Synonym {
 
 /// Topic configs whose synonyms do not contain the built-in default: they have no broker config, or their default
 /// results from several ones (`log.retention.ms`, `.minutes` and `.hours`).
-const WITHOUT_DEFAULT_SYNONYM: [&str; 12] = [
+const WITHOUT_DEFAULT_SYNONYM: [&str; 13] = [
+    "errors.deadletterqueue.group.enable",
     "flush.ms",
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
