@@ -193,7 +193,6 @@ impl Cluster {
             let members =
                 Membership::of_voters(registry.voters.iter().map(|it| it.first_replica()));
             let view = ClusterView {
-                level: laminarmq_types::features::FeatureLevel::SUPPORTED,
                 registry,
                 topics,
                 conditions: BTreeMap::new(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use laminarmq_shard::envelope::Lane;
 use laminarmq_shard::link::{
-    self, Allowance, PEER_WINDOW_BYTES_MIN, PEER_WINDOW_PERIOD, QueueLimits, SendQueue, Window,
+    self, PEER_WINDOW_BYTES_MIN, PEER_WINDOW_PERIOD, QueueLimits, SendQueue, Window,
 };
 use laminarmq_types::ids::NodeId;
 
@@ -88,10 +88,7 @@ impl Links {
 impl Connection {
     /// Returns the items that the next write completes, its bytes, and whether it ends with a ping.
     fn next_write(&mut self, now: Duration) -> (Vec<Item>, usize, bool) {
-        let allowance = self.window.allowance(now).map(|bytes| Allowance {
-            bytes,
-            has_slices: true,
-        });
+        let allowance = self.window.allowance(now);
         let mut items = Vec::new();
         let slice = self.queue.next_write(allowance, &mut items);
         let mut bytes = items.iter().map(|it| it.bytes() + OVERHEAD_BYTES).sum();

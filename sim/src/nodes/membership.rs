@@ -28,7 +28,6 @@ impl Engine {
     pub(super) fn view(&self) -> ClusterView<'_> {
         let state = self.metadata.state();
         let mut view = ClusterView {
-            level: state.level(),
             registry: state.registry(),
             topics: state.topics().map(|it| &**it).collect(),
             conditions: self

@@ -40,8 +40,8 @@ impl World {
             return;
         }
         let state = self.running(id).metadata.state();
-        let command = (state.topic_by_id(topic))
-            .and_then(|topic| ReplicationOrigin::Client.command(topic, state.level()));
+        let command =
+            (state.topic_by_id(topic)).and_then(|topic| ReplicationOrigin::Client.command(topic));
         if let Some((command, replication)) = command.zip(self.replication.as_mut()) {
             replication.chosen.insert(topic);
             self.request(id, &command);

@@ -177,10 +177,10 @@ pub fn plan_alter(
     dynamic
         .over(policy.defaults)
         .fix_again(&topic.settings, &mut pairs);
-    RetentionOrigin::store(origin, &mut pairs, state.level());
+    RetentionOrigin::store(origin, &mut pairs);
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     settings.check_queue_name(&topic.name)?;
-    settings.check_pacing(&pairs, topic.partitions.len(), state.level())?;
+    settings.check_rate(topic.partitions.len())?;
     // The end of an inherited compaction starts the deletion of old records, so it must be requested.
     if !pairs.contains_key("cleanup.policy") && !topic.settings.contains_key("cleanup.policy") {
         settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
@@ -378,19 +378,17 @@ mod tests {
         let replace = SettingsChange::Replace(vec![(bytes.0.clone(), Some(bytes.1.clone()))]);
         // The default retention that was stored with the topic is stored again.
         let retention = pair("retention.ms", "604800000");
-        assert_eq!(
-            alter("t", replace),
-            Ok(vec![pair("flush", "os"), retention.clone(), bytes.clone()])
-        );
+        let origin = pair("retention.origin", "default");
+        let mut expected = vec![pair("flush", "os"), retention, origin, bytes.clone()];
+        assert_eq!(alter("t", replace), Ok(expected.clone()));
         let edit = SettingsChange::Edit(vec![Edit {
             name: bytes.0.clone(),
             operation: Operation::Set,
             value: Some(bytes.1.clone()),
         }]);
-        assert_eq!(
-            alter("t", edit),
-            Ok(vec![pair("flush", "os"), retention, bytes])
-        );
+        // An edit repeats all stored configs. After a replacement, the state machine keeps this one.
+        expected.insert(1, pair("replication.origin", "default"));
+        assert_eq!(alter("t", edit), Ok(expected));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, ReplicaId};
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::Incarnations;
 use laminarmq_types::limits::COMMAND_BYTES_MAX;
 use std::sync::Arc;
@@ -26,6 +26,8 @@ const END: u8 = 14;
 const MEMBERSHIP_LEVEL: FeatureLevel = FeatureLevel(5);
 /// From this level on, a checkpoint has the claims of the backup.
 const BACKUP_LEVEL: FeatureLevel = FeatureLevel(18);
+/// From this level on, a checkpoint ends with the schedules.
+const SCHEDULES_LEVEL: FeatureLevel = FeatureLevel(26);
 
 /// Bytes of a partition with three replicas in a checkpoint.
 const PARTITION_BYTES: usize = 147;
@@ -259,7 +261,7 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
     if level >= BACKUP_LEVEL {
         state.backup = backup::codec::decode_claims(&mut input)?;
     }
-    if level.has(Feature::Schedules) {
+    if level >= SCHEDULES_LEVEL {
         state.schedules = Schedules::decode(&mut input)?;
     }
     match input.0.len() {

@@ -194,14 +194,14 @@ pub fn plan_create(
     let dynamic = policy.inherited_configs(state).for_topic(&requested.name);
     if !requested.internal {
         dynamic.over(policy.defaults).fix(&mut pairs);
-        RetentionOrigin::store(origin, &mut pairs, state.level());
+        RetentionOrigin::store(origin, &mut pairs);
     }
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     dynamic.fix_cleanup(&settings, &mut pairs);
     settings.check_queue_name(&requested.name)?;
-    settings.check_pacing(&pairs, replicas.len(), state.level())?;
+    settings.check_rate(replicas.len())?;
     if !requested.internal {
-        replication_origin.store(&mut pairs, state.level());
+        replication_origin.store(&mut pairs);
     }
     plan::check_topic(policy, &dynamic, &BTreeMap::new(), &pairs)?;
     let command = CreateTopic {

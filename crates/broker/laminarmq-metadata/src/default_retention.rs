@@ -10,7 +10,6 @@ use crate::topics::settings::RETENTION_MS;
 use crate::topics::settings::retention_origin::{RETENTION_ORIGIN, RetentionOrigin};
 use crate::topics::settings::values::bound_text;
 use crate::topics::{TopicDefaults, TopicSettings};
-use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The default retentions that a node has had, in milliseconds. In its methods, `default` is the present one; `None`: unlimited.
@@ -43,7 +42,7 @@ impl RetentionDefaults {
     pub fn next_command(&self, state: &MetadataState, default: Option<u64>) -> Option<Command> {
         state.topics().find_map(|topic| {
             let stored = self.taken_from_default(topic)?;
-            set_retention(topic, stored, longer(stored, default), state.level())
+            set_retention(topic, stored, longer(stored, default))
         })
     }
 
@@ -56,11 +55,10 @@ impl RetentionDefaults {
             .retain(|ms| Some(*ms) == default || used.contains(ms));
     }
 
-    /// Whether a later start may need them: a topic has no origin, or a new one would get none.
+    /// Whether a later start may need them: a topic has no origin.
     pub fn are_needed(state: &MetadataState) -> bool {
         let mut topics = state.topics();
-        !state.level().has(Feature::FollowedDefaults)
-            || topics.any(|topic| topic.retention_of_unknown_origin().is_some())
+        topics.any(|topic| topic.retention_of_unknown_origin().is_some())
     }
 
     /// The stored retention of a topic, if it is a limit that came from a default.
@@ -92,19 +90,13 @@ fn longer(stored: u64, default: Option<u64>) -> Option<u64> {
 }
 
 /// The command after which `topic` has the `wanted` retention from a default. `None`: there is nothing to change.
-fn set_retention(
-    topic: &Topic,
-    stored: u64,
-    wanted: Option<u64>,
-    level: FeatureLevel,
-) -> Option<Command> {
-    let lacks_origin =
-        level.has(Feature::FollowedDefaults) && RetentionOrigin::of(&topic.settings).is_none();
+fn set_retention(topic: &Topic, stored: u64, wanted: Option<u64>) -> Option<Command> {
+    let lacks_origin = RetentionOrigin::of(&topic.settings).is_none();
     if wanted == Some(stored) && !lacks_origin {
         return None;
     }
     let mut settings = BTreeMap::from([(RETENTION_MS.to_owned(), bound_text(wanted))]);
-    RetentionOrigin::store(Some(RetentionOrigin::Default), &mut settings, level);
+    RetentionOrigin::store(Some(RetentionOrigin::Default), &mut settings);
     // A client may choose a retention before this command is committed.
     let mut expected = topic.settings.clone();
     expected.retain(|name, _| [RETENTION_MS, RETENTION_ORIGIN].contains(&name.as_str()));

@@ -6,7 +6,6 @@
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{SecurityState, TopicPartition};
 use crate::access::AclIndex;
-use crate::queues::rules::configs_missing_at;
 use crate::queues::schedules::Schedules;
 use crate::topics::{
     DeadLetterRoute, Described, DynamicConfigs, Resource, ShareConfigs, ShareSettings,
@@ -14,7 +13,7 @@ use crate::topics::{
 };
 use laminarmq_kafka::Uuid;
 use laminarmq_types::backup::BackupClaims;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::queues::{Kind, Policy};
 use laminarmq_types::registry::Registry;
 use std::collections::BTreeMap;
@@ -148,9 +147,7 @@ impl Image {
     pub fn describe_configs(&self, image: &TopicImage, defaults: TopicDefaults) -> Vec<Described> {
         let TopicImage { topic, settings } = image;
         let dynamic = self.dynamic.for_topic(&topic.name);
-        let mut described = settings.describe(&topic.settings, defaults, &dynamic);
-        described.retain(|config| !configs_missing_at(self.level()).contains(&config.name));
-        described
+        settings.describe(&topic.settings, defaults, &dynamic)
     }
 
     /// Returns all configs of a group with the values in effect and their sources.
@@ -167,8 +164,6 @@ impl Image {
     pub fn share_policy(&self, topic: &TopicImage, group: &str) -> Policy {
         let mut policy = self.share_configs(Some(topic), group).policy();
         if policy.kind == Kind::Queue {
-            policy.takes_late_outcomes = self.level().has(Feature::LateOutcomes);
-            policy.keeps_endings = self.level().has(Feature::JobEndings);
             policy.pace = topic.settings.queue.pace(topic.topic.partitions.len());
             policy.bytes_max = topic.settings.retention.bytes;
             if let held_max @ 1.. = topic.settings.queue.held_max {

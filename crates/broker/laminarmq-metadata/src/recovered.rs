@@ -118,7 +118,7 @@ impl RecoveredMetadata {
             // A single node offers no choice of a replication factor.
             let is_unchosen = was_single && topic.replicas() == 1 && !topic.is_internal();
             if is_unchosen {
-                ReplicationOrigin::Default.store(&mut topic.settings, level);
+                ReplicationOrigin::Default.store(&mut topic.settings);
             }
             commands.push(Command::CreateTopic(CreateTopic {
                 topic_id: topic.id,
@@ -189,8 +189,8 @@ impl NewMetadata {
     }
 }
 
-/// Returns the nodes of each partition. A topic whose factor `is_unchosen` gets the default at once, because a feature level below 26
-/// cannot record that it should grow.
+/// Returns the nodes of each partition. A topic whose factor `is_unchosen` gets the default at once, which spares the new cluster
+/// a time without redundancy.
 fn placement(topic: &Topic, nodes: &[NodeId], is_unchosen: bool) -> Vec<Vec<u32>> {
     let grows = is_unchosen && nodes.len() >= REPLICATION_DEFAULT;
     let number = |node: &NodeId| node.get().unsigned_abs();

@@ -10,7 +10,7 @@ mod membership;
 use super::command::{Command, CreateTopic};
 use super::guard_error::GuardError;
 use super::partition::TopicPartition;
-use super::security::{SecurityCommand, SecurityRejection, SecurityState};
+use super::security::{SECURITY_LEVEL, SecurityCommand, SecurityRejection, SecurityState};
 use crate::queues::schedules::{ScheduleCommand, ScheduleRejection, Schedules};
 use crate::topics::settings::ends_tier_without_consent;
 use crate::topics::settings::replication_origin::REPLICATION_ORIGIN;
@@ -18,7 +18,7 @@ use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
 use laminarmq_types::backup::{BackupClaims, BackupCommand};
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{Incarnations, METADATA_GROUP, NodeId};
 use laminarmq_types::limits::DELETED_PARTITIONS_MAX;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
@@ -366,17 +366,14 @@ impl MetadataState {
 
     fn change_schedule(&mut self, command: ScheduleCommand) -> Applied {
         if self.topic_by_id(command.topic_id).is_none() {
-            Applied::TopicUnknown
-        } else if self.level.has(Feature::Schedules) {
-            Applied::Schedule(self.schedules.apply(command))
-        } else {
-            Applied::Schedule(Err(ScheduleRejection::Level))
+            return Applied::TopicUnknown;
         }
+        Applied::Schedule(self.schedules.apply(command))
     }
 
     fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {
         // A checkpoint of an earlier level could not store the result.
-        if self.level < command.level() {
+        if self.level < SECURITY_LEVEL {
             return Err(SecurityRejection::Level);
         }
         if let SecurityCommand::NodeKeys(it) = &command {

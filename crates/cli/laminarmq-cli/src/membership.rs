@@ -1,10 +1,10 @@
 //! `laminarmq cluster drain|remove|rebalance`.
 
 use clap::Args;
-use laminarmq_client::{Client, clock};
+use laminarmq_client::clock;
 use laminarmq_control::messages::{
     BlockedNode, Description, Lowering, NodeId, NodeState, PartitionMove, Remaining, Request,
-    SHRINK_LEVEL, Subject,
+    Subject,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
@@ -72,7 +72,7 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
     };
     let client = args.common.brokers.connect().await?;
     let mut control = Control::open(&client).await?;
-    set_state(&client, &mut control, args, state).await?;
+    set_state(&mut control, args, state).await?;
     let mut reached = state.name();
     if !args.cancel && !args.common.no_wait {
         let mut meter = Meter::new();
@@ -112,7 +112,6 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
 
 /// Asks first if topics lose replicas.
 async fn set_state(
-    client: &Client,
     control: &mut Control,
     args: &NodeArgs,
     state: NodeState,
@@ -123,9 +122,8 @@ async fn set_state(
         state,
         dry_run,
     };
-    let levels = client.feature_levels().await?;
     let mut lowering = Lowering::default();
-    if !args.cancel && levels.is_some_and(|levels| levels.finalized >= SHRINK_LEVEL) {
+    if !args.cancel {
         lowering = control.call(shrink(true)).await?;
     }
     if lowering.topics.count == 0 {

@@ -439,7 +439,7 @@ impl Start {
         tasks: &Supervisor,
     ) -> Result<Arc<NodeContext>, StartError> {
         Ok(Arc::new(NodeContext {
-            security: Security::new(&self.config, Arc::clone(&self.tls), self.env.now_ms())
+            security: Security::new(&self.config, Arc::clone(&self.tls))
                 .map_err(StartError::Security)?,
             tiering: Tiering::new(
                 &self.config.backup,

@@ -637,7 +637,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     Setting {
         name: "finalize-upgrade-delay",
         help: "Time after the upgrade of the last node in which nodes can return to the previous version; `none`: until \
-               `cluster finalize-upgrade`, also in a new cluster; otherwise a single node finalizes as soon as another one joins",
+               `cluster finalize-upgrade`, also in a new cluster",
         kind: Kind::PeriodOrNone(|s, period| s.broker.finalize_upgrade_delay = period),
         get: |s| Some(period_or_none(s.broker.finalize_upgrade_delay)),
     },

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laminarmq_control::chosen::{Chosen, ChosenPage, TOPICS_MAX};
-use laminarmq_control::messages::{ControlError, Request};
+use laminarmq_control::messages::Request;
 use laminarmq_control::queues::configs::ENABLE;
 
 use crate::{Admin, ClientError, Resource, Setting, Topic};
@@ -14,8 +14,6 @@ pub async fn read(
     topics: &[Topic],
 ) -> Result<BTreeMap<String, Chosen>, ClientError> {
     match pages(admin).await {
-        // A node of 0.4.0 does not know the request.
-        Err(ClientError::Control(ControlError::Refused(_))) => describe(admin, topics).await,
         Err(error) if error.is_unsupported() => describe(admin, topics).await,
         result => result,
     }

@@ -10,6 +10,7 @@ use laminarmq_control::messages::{ControlError, LEVEL_MIN};
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::{ApiKey, DecodeError, EncodeError, ErrorCode};
 use laminarmq_query::quoting::shell_operand;
+use laminarmq_types::features::PREVIOUS_RELEASE;
 
 use laminarmq_security::tls;
 
@@ -19,8 +20,6 @@ use crate::{BrokerAddress, ClientOptions};
 
 const STORAGE_HINT: &str = "run `laminarmq cluster health`, and check the log of the broker";
 const NOT_LAMINARMQ_HINT: &str = "check that the address is that of laminarmq, and not of Kafka";
-const OLD_LEVEL_HINT: &str = "if all its nodes have version 0.4.0, run `laminarmq cluster finalize-upgrade`; otherwise use the command line of \
-                              its version, or stop all its nodes and start them with this version";
 
 /// The protocol of a peer whose response is no frame of Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -319,7 +318,10 @@ impl ClientError {
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             Self::NotLaminarmq { .. } => String::from(NOT_LAMINARMQ_HINT),
-            Self::OldLevel { .. } => String::from(OLD_LEVEL_HINT),
+            Self::OldLevel { .. } => format!(
+                "if all its nodes have version {PREVIOUS_RELEASE}, run `laminarmq cluster finalize-upgrade`; otherwise use the \
+                 command line of its version, or stop all its nodes and start them with this version"
+            ),
             Self::PlanOutdated { .. } => String::from("run the command again"),
             Self::Unreachable { reason, .. } => {
                 format!("{reason}; check that the broker is running, and reachable at this address")

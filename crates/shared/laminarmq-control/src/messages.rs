@@ -11,7 +11,7 @@ use crate::queues::{self, shares};
 use crate::{authorities, backup, explain, mirrors, restores, tokens, usage};
 use bytes::Bytes;
 use laminarmq_types::access::Denied;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 pub use laminarmq_types::ids::{InvalidNodeId, NodeId};
 pub use laminarmq_types::loss::Loss;
 pub use laminarmq_types::registry::{NodeState, Registry};
@@ -24,15 +24,6 @@ use std::ops::Range;
 
 /// The lowest finalized feature level of a cluster to which these requests are sent.
 pub const LEVEL_MIN: i16 = FeatureLevel::PREVIOUS.0.cast_signed();
-
-/// The first feature level whose nodes know [`Request::Shrink`].
-pub const SHRINK_LEVEL: i16 = Feature::FollowedDefaults.level().0.cast_signed();
-
-/// The first finalized feature level of a cluster that can have schedules.
-pub const SCHEDULES_LEVEL: i16 = Feature::Schedules.level().0.cast_signed();
-
-/// The nodes that support this feature level know the requests for the jobs of several queues.
-pub const PRIORITIES_LEVEL: i16 = SCHEDULES_LEVEL;
 
 /// In the place of Kafka's API key and version.
 pub const MAGIC: &[u8; 4] = b"LMQC";
@@ -54,8 +45,7 @@ pub enum Request {
         node: Option<NodeId>,
         address: String,
         directory: String,
-        /// The highest feature level of the node. `None`: one below 26.
-        #[serde(default)]
+        /// The highest feature level of the node. Only version 0.5.0 reads it, as a single node whose upgrade is not finalized.
         level: Option<u16>,
     },
     /// Returns nothing.

@@ -14,9 +14,9 @@ pub enum RestoreRequest {
     /// As `NodeProgress`, after the node has ended its pause after a failure.
     NodeRetry([u8; 16]),
     /// Gives a skipped group its offsets, in place of those that it has committed since. Returns the [`RestoreProgress`], which still
-    /// names the group if that has failed. From level 26.
+    /// names the group if that has failed.
     MoveGroup(GroupMove),
-    /// As `NodeProgress`, after the node has removed the group from the skipped ones. From level 26.
+    /// As `NodeProgress`, after the node has removed the group from the skipped ones.
     NodeMoved(GroupMove),
 }
 
@@ -61,7 +61,6 @@ pub struct RestorePlan {
     /// Whether an earlier request has created the topic.
     pub continues: bool,
     /// Whether that restore has ended, and only skipped groups are left.
-    #[serde(default)]
     pub is_complete: bool,
     pub history: String,
     pub point: u64,
@@ -77,7 +76,6 @@ pub struct RestorePlan {
     /// The number of versions that the schema registry gets.
     pub schemas: usize,
     /// They are complete when the queue is. The other fields do not count them.
-    #[serde(default)]
     pub dead_letters: Vec<RestoredLetters>,
     /// What cannot be restored, and why.
     pub warnings: Vec<String>,
@@ -96,6 +94,5 @@ pub struct RestoreProgress {
     /// Some or all of the groups that did not get their offsets, with the reasons.
     pub skipped_groups: BTreeMap<String, String>,
     /// Where the offsets of the skipped groups are.
-    #[serde(default)]
     pub groups_source: Option<SavedTopic>,
 }

@@ -43,7 +43,7 @@ pub enum UsageRequest {
     LostBy(ConfigChange),
     /// Returns the [`OffsetGaps`](crate::losses::OffsetGaps) of the partitions of a topic, by their numbers.
     Gaps(String),
-    /// Returns the [`ReadPositions`] of the consumer groups that the node coordinates. From level 26.
+    /// Returns the [`ReadPositions`] of the consumer groups that the node coordinates.
     ReadPositions,
 }
 

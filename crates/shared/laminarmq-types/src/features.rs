@@ -16,7 +16,7 @@ use std::fmt;
 pub const NAME: &str = "laminarmq.level";
 
 /// The release that has [`FeatureLevel::PREVIOUS`].
-pub const PREVIOUS_RELEASE: &str = "0.4.0";
+pub const PREVIOUS_RELEASE: &str = "0.5.0";
 
 /// A feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,44 +24,12 @@ pub struct FeatureLevel(pub u16);
 
 /// An addition that the previous release does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Feature {
-    /// Marks on topics whose replication factor or retention came from a default, and the commands that make them follow it.
-    FollowedDefaults,
-    /// The request between nodes for how far consumer groups have read the queues.
-    ReadPositions,
-    /// Logouts in the metadata.
-    StoredLogouts,
-    /// Frames between nodes that are sent in slices.
-    SlicedFrames,
-    /// Leases that a new leader has extended, and the holders of leases that have ended, in the ledgers of queues.
-    LateOutcomes,
-    /// Responses between nodes that have the records of jobs in an attachment, instead of as base64.
-    JobsAsBytes,
-    /// Batches that replace a job or a dead letter, and the requests between nodes about them.
-    JobReplacements,
-    /// Schedules in the metadata, and their positions in the logs of queues.
-    Schedules,
-    /// The topic configs for the rate of a queue, and for a pause that ends by itself.
-    QueuePacing,
-    /// How jobs have ended, and the details of their failures, in the logs of queues.
-    JobEndings,
-}
+pub enum Feature {}
 
 impl Feature {
     /// The level that the feature belongs to.
     pub const fn level(self) -> FeatureLevel {
-        match self {
-            Self::FollowedDefaults
-            | Self::ReadPositions
-            | Self::StoredLogouts
-            | Self::SlicedFrames
-            | Self::LateOutcomes
-            | Self::JobReplacements
-            | Self::Schedules
-            | Self::QueuePacing
-            | Self::JobEndings
-            | Self::JobsAsBytes => FeatureLevel(26),
-        }
+        match self {}
     }
 }
 
@@ -69,9 +37,9 @@ impl FeatureLevel {
     /// The level of a metadata log until its first command that finalizes one.
     pub const FIRST: Self = Self(1);
     /// The level of the previous release: the lowest at which this program serves, and which other nodes must support.
-    pub const PREVIOUS: Self = Self(25);
+    pub const PREVIOUS: Self = Self(26);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(26);
+    pub const SUPPORTED: Self = Self(27);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -64,8 +64,7 @@ pub enum NodeCommand {
     },
     Describe(NodeId, NodeProfile),
     SetState(NodeId, NodeState),
-    /// As `SetState`, and topics with a default replication factor may lose replicas for it. It needs
-    /// [`Feature::FollowedDefaults`](crate::features::Feature).
+    /// As `SetState`, and topics with a default replication factor may lose replicas for it.
     Shrink(NodeId, NodeState),
     SetVoters(Vec<NodeId>),
     /// Removes a leaving node that has neither replicas nor a vote.

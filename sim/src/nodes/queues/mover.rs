@@ -129,7 +129,7 @@ impl World {
         let detail = header(letter, DETAIL_HEADER);
         self.counts.detailed_letters += u64::from(detail.is_some());
         let share = &self.queues.shares[source.share];
-        let is_kept = share.policy.keeps_endings && job >= share.log_start;
+        let is_kept = share.policy.is_queue() && job >= share.log_start;
         let checked = check_detail(header(letter, REASON_HEADER), detail, is_kept)
             .map_err(|failure| format!("job {job} of {}: {failure}", share.name()));
         self.unless_suspect(source.node, source.group, checked)

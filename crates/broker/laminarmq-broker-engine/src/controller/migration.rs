@@ -74,31 +74,14 @@ impl Controller {
         let level = if state.is_new() {
             common_level(cluster).map(|common| common.min(self.wiring.first_level))
         } else {
-            self.check_other_programs()?;
             // A connection suffices: a node with a new disk sends no heartbeats before the others serve.
-            let absent = cluster
-                .others()
-                .find(|node| !cluster.peers.is_connected(*node));
+            let others = (cluster.others()).map(|node| (node, cluster.peers.feature_level(node)));
+            let absent = find_absent(others).map_err(ControllerError::Migration)?;
             absent.map_or(Ok(FeatureLevel::PREVIOUS), Err)
         };
         let finalize =
             |level: FeatureLevel| Step::Propose(Command::FinalizeLevel { level: level.0 });
         Ok(Some(level.map_or_else(Step::WaitFor, finalize)))
-    }
-
-    /// An earlier program is a sign that the operator upgrades node by node, and expects a way back.
-    fn check_other_programs(&self) -> Result<(), ControllerError> {
-        let cluster = &self.wiring.cluster;
-        let is_older = |node: &NodeId| {
-            let supported = cluster.peers.feature_level(*node);
-            supported.is_some_and(|supported| supported < FeatureLevel::SUPPORTED.0)
-        };
-        match cluster.others().find(is_older) {
-            Some(node) => Err(ControllerError::Migration(BootstrapError::OlderProgram {
-                node: node_id::NodeId(node),
-            })),
-            None => Ok(()),
-        }
     }
 
     fn remind_of(&self, node: NodeId) {
@@ -111,5 +94,47 @@ impl Controller {
                  or, if it or its disk is lost, stop all nodes and use `laminarmq cluster recover`"
             );
         }
+    }
+}
+
+/// Returns a node that is not connected. Each of `others` comes with the highest level of its program, if it is connected.
+///
+/// An earlier program is an error, even that of the previous release, which supports the level of the migration: the operator
+/// evidently upgrades node by node, and expects a way back. Both checks use the same reading, so no node can connect between them.
+fn find_absent(
+    others: impl IntoIterator<Item = (NodeId, Option<u16>)>,
+) -> Result<Option<NodeId>, BootstrapError> {
+    let mut absent = None;
+    for (node, supported) in others {
+        match supported {
+            None => absent = absent.or(Some(node)),
+            Some(level) if level < FeatureLevel::SUPPORTED.0 => {
+                let node = node_id::NodeId(node);
+                return Err(BootstrapError::OlderProgram { node });
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(absent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_migration_begins_beside_the_previous_release() {
+        let [two, three] = [2, 3].map(|id| NodeId::new(id).unwrap());
+        let present = Some(FeatureLevel::SUPPORTED.0);
+        let previous = Some(FeatureLevel::PREVIOUS.0);
+        assert_eq!(find_absent([(two, present)]).unwrap(), None);
+        let absent = find_absent([(two, present), (three, None)]);
+        assert_eq!(absent.unwrap(), Some(three));
+        let error = find_absent([(two, None), (three, previous)]).unwrap_err();
+        let text = error.to_string();
+        assert!(
+            text.starts_with("node 3 ") && text.contains("cluster finalize-upgrade"),
+            "{text}"
+        );
     }
 }

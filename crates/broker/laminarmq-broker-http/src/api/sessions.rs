@@ -162,23 +162,18 @@ pub(super) async fn end(
 
 /// Notifies the running nodes directly too, because they apply the metadata later, or not at all without a quorum.
 async fn end_everywhere(call: &Call, expires_ms: i64) -> Result<(), Problem> {
-    let is_ended_here = sessions::end(call.context(), expires_ms).is_ok();
-    let notifying = async {
-        let request = control::Request::EndSession { expires_ms };
-        let results = call.admin().control_all::<()>(&request).await;
-        results.is_ok_and(|results| results.values().all(Result::is_ok))
-    };
-    let (have_all_ended, stored) =
-        tokio::join!(notifying, sessions::store_end(call.context(), expires_ms));
-    match stored {
-        Ok(()) => Ok(()),
-        // Until logouts are stored, a node rejects the sessions from before its start.
-        Err(_) if is_ended_here && have_all_ended && !sessions::stores_logouts(call.node()) => {
-            Ok(())
-        }
-        Err(error) => Err(Problem::unavailable(format!(
+    // Only the stored logout counts for the result, because a node forgets the others when it stops.
+    let _ = sessions::end(call.context(), expires_ms);
+    let request = control::Request::EndSession { expires_ms };
+    let admin = call.admin();
+    let (_, stored) = tokio::join!(
+        admin.control_all::<()>(&request),
+        sessions::store_end(call.context(), expires_ms)
+    );
+    stored.map_err(|error| {
+        Problem::unavailable(format!(
             "the logout was not stored ({error}); the cookie is removed, but a node may accept a copy of it for up to 12 hours; \
              to prevent that, change the password"
-        ))),
-    }
+        ))
+    })
 }

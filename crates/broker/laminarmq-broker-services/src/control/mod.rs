@@ -134,10 +134,10 @@ async fn handle(
             node,
             address,
             directory,
-            level,
+            ..
         } => {
             let permit = context.permit_for(op::ClusterAction, Cluster, &address)?;
-            json!(membership::join(context, permit, node, address, directory, level).await?)
+            json!(membership::join(context, permit, node, address, directory).await?)
         }
         Request::SetState { node, state } => {
             let permit = alter(format!("node={node} state={state:?}"))?;
@@ -267,7 +267,7 @@ async fn serve_other_node(
         ));
     }
     let result = leaders::serve(context.node, request).await;
-    Ok(share_response::encode(result, context.node.image().level()))
+    Ok(share_response::encode(result))
 }
 
 fn scope_of_rebalance(includes_pinned: bool) -> Scope {

@@ -92,7 +92,6 @@ pub(super) async fn join(
     node: Option<NodeId>,
     address: String,
     directory: String,
-    level: Option<u16>,
 ) -> Handled<(NodeId, Registry)> {
     let cluster = founded_cluster(context)?;
     if !is_node_text(&address) || !is_node_text(&directory) || address.parse::<HostPort>().is_err()
@@ -112,7 +111,6 @@ pub(super) async fn join(
         address: address.clone(),
         directory,
     };
-    replication::finalize_before_growth(context.node, &command, level).await?;
     change_nodes(context, command).await?;
     let registry = context.node.image().registry().clone();
     let reason = match (node, registry.node_at(&address)) {
@@ -384,7 +382,6 @@ pub(crate) fn observe<'a>(
     let spare_bytes = spare_bytes(image, &sizes, replicas);
     let mut view = ClusterView {
         replication: Replication::new(image, default.into(), spare_bytes),
-        level: image.level(),
         registry: image.registry(),
         topics: image.topics().map(|it| &*it.topic).collect(),
         conditions,

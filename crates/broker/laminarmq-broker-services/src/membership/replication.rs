@@ -6,7 +6,6 @@
 use super::{Handled, MayAlter, founded_cluster, list, observe, start_all, start_moves};
 use crate::security::access::{Topic as TopicName, op};
 use crate::{NodeContext, RequestContext};
-use laminarmq_broker_engine::controller::LevelRequest;
 use laminarmq_broker_node::cluster::control::{ControlError, PartitionMove};
 use laminarmq_broker_node::limits::REPLICAS_MAX;
 use laminarmq_control::backup::TopicSample;
@@ -14,9 +13,7 @@ use laminarmq_metadata::balance::{self, PlannedMove};
 use laminarmq_metadata::topics::ReplicationOrigin;
 use laminarmq_metadata::{Image, MoveError, Topic};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::moves::MoveCommand;
-use laminarmq_types::registry::NodeCommand;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,7 +60,7 @@ pub(crate) async fn alter(
     }
     let record = async |changes: Vec<(&Arc<Topic>, usize, ReplicationOrigin)>| -> Handled<()> {
         for (topic, _, origin) in changes {
-            let recorded = record_origin(context.node, &image, topic, origin).await;
+            let recorded = record_origin(context.node, topic, origin).await;
             recorded.map_err(ControlError::unavailable)?;
         }
         Ok(())
@@ -96,7 +93,7 @@ pub async fn start_chosen_moves(
     };
     let origin = ReplicationOrigin::Client;
     for topic in topics_with(Ordering::Less).into_values() {
-        if let Err(error) = record_origin(context.node, image, topic, origin).await {
+        if let Err(error) = record_origin(context.node, topic, origin).await {
             return vec![Err(error.into()); moves.len()];
         }
     }
@@ -105,7 +102,7 @@ pub async fn start_chosen_moves(
     for id in topics_with(Ordering::Greater).into_keys() {
         if let Some(found) = moved.topic_by_id(id)
             && has_one_factor(&found.topic)
-            && let Err(error) = record_origin(context.node, &moved, &found.topic, origin).await
+            && let Err(error) = record_origin(context.node, &found.topic, origin).await
         {
             return vec![Err(error.into()); moves.len()];
         }
@@ -121,42 +118,13 @@ fn has_one_factor(topic: &Topic) -> bool {
 
 async fn record_origin(
     node: &NodeContext,
-    image: &Image,
     topic: &Topic,
     origin: ReplicationOrigin,
 ) -> Result<(), ShardError> {
-    match origin.command(topic, image.level()) {
+    match origin.command(topic) {
         Some(command) => node.controller.propose(command).await.map(drop),
         None => Ok(()),
     }
-}
-
-/// Finalizes the upgrade of a single node if `join` adds a second one, which supports the feature level `level`. At an earlier level,
-/// the metadata could not record which topics are from the single node, and they would keep their one replica.
-pub(super) async fn finalize_before_growth(
-    node: &NodeContext,
-    join: &NodeCommand,
-    level: Option<u16>,
-) -> Handled<()> {
-    let image = node.image();
-    let mut registry = image.registry().clone();
-    let is_due = registry.nodes.len() == 1
-        && !image.level().has(Feature::FollowedDefaults)
-        && node.config.finalize_upgrade_delay.is_some()
-        && registry.apply(join.clone()).is_some()
-        && registry.nodes.len() > 1;
-    if !is_due {
-        return Ok(());
-    }
-    if level.map(FeatureLevel) < Some(FeatureLevel::SUPPORTED) {
-        return Err(ControlError::refused(
-            "the joining node has an earlier version than the first one; upgrade it, and start it again",
-        ));
-    }
-    tracing::info!("finalizing the upgrade, because this single node becomes a cluster");
-    let request = LevelRequest::Finalize(FeatureLevel::SUPPORTED);
-    let finalized = node.controller.finalize_level(request).await;
-    finalized.map(drop).map_err(ControlError::unavailable)
 }
 
 /// Counts the different topics, and names the first ones that the caller may describe.

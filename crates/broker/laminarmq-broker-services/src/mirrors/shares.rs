@@ -19,7 +19,6 @@ use laminarmq_replica::{LogIndex, Offset, Term};
 use laminarmq_shard::queues::{Answer, MirrorAnswer, MirrorRequest};
 use laminarmq_shard::{Input, QueueInput};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 
 /// More than the largest ledger or list of ids takes in JSON.
 const CHANGE_BYTES_MAX: usize = 8 << 20;
@@ -163,9 +162,8 @@ pub(super) async fn write(
     {
         return Err(ControlError::unavailable("the mirror is in another phase"));
     }
-    let keeps_endings = context.node.image().level().has(Feature::JobEndings);
-    let change = (json.len() <= CHANGE_BYTES_MAX)
-        .then(|| decode(serde_json::from_slice(json).ok()?, keeps_endings));
+    let change =
+        (json.len() <= CHANGE_BYTES_MAX).then(|| decode(serde_json::from_slice(json).ok()?));
     let invalid =
         || ControlError::refused("the state of the share groups is invalid; check the versions");
     let step = ShareStep {
@@ -179,7 +177,7 @@ pub(super) async fn write(
     }
 }
 
-fn decode(change: shares::ShareChange, keeps_endings: bool) -> Option<ShareChange> {
+fn decode(change: shares::ShareChange) -> Option<ShareChange> {
     Some(match change {
         shares::ShareChange::Timetable(list) => {
             ShareChange::Timetable(DueJob::decode_list(&list.bytes()?)?)
@@ -196,11 +194,7 @@ fn decode(change: shares::ShareChange, keeps_endings: bool) -> Option<ShareChang
             ledger: match jobs {
                 Some(jobs) => Some(Ledger {
                     timetables: timetables.into_iter().map(timetable_of).collect(),
-                    endings: if keeps_endings {
-                        Endings::decode(&endings.bytes()?)?
-                    } else {
-                        Endings::NONE
-                    },
+                    endings: Endings::decode(&endings.bytes()?)?,
                     ..Ledger::decode_jobs(&jobs.bytes()?)?
                 }),
                 None => None,

@@ -17,7 +17,6 @@ use laminarmq_replica::import::{
 use laminarmq_replica::{Offset, Term, TrimTo};
 use laminarmq_shard::{Ack, Input};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::limits::BATCH_BYTES_MAX;
 use laminarmq_types::queues::ids;
 use std::time::Duration;
@@ -90,14 +89,10 @@ pub(super) async fn append(
     let image = context.node.image();
     let now_ms = context.node.time.for_queues().wall_ms;
     let validating = blocking(move || {
-        let has_schedules = image.level().has(Feature::Schedules);
         let mut validated = Vec::new();
         for step in steps {
             let ids_ms = takes_ids(&image, &step).then_some(now_ms);
-            validated.push((
-                validate(&step, &data.split_to(step.bytes), ids_ms, has_schedules),
-                step,
-            ));
+            validated.push((validate(&step, &data.split_to(step.bytes), ids_ms), step));
         }
         validated
     });
@@ -120,14 +115,9 @@ fn takes_ids(image: &Image, step: &Step) -> bool {
 
 /// The configs of the topic do not apply: the source has accepted these batches, possibly under earlier ones.
 ///
-/// `ids_ms` is the time at which the ids of the records count as stored, or `None` if they do not count. With
-/// `has_schedules`, such records also move their schedules.
-fn validate(
-    step: &Step,
-    data: &Bytes,
-    ids_ms: Option<i64>,
-    has_schedules: bool,
-) -> Result<Import, InvalidStep> {
+/// `ids_ms` is the time at which the ids of the records count as stored, or `None` if they do not count. Such
+/// records also move their schedules.
+fn validate(step: &Step, data: &Bytes, ids_ms: Option<i64>) -> Result<Import, InvalidStep> {
     let offset = |number: i64| {
         u64::try_from(number)
             .map(Offset)
@@ -149,7 +139,7 @@ fn validate(
     let limits = limits_of_size(BATCH_BYTES_MAX);
     let mut step = MirrorStep::new(at.end, mark, data, &limits)?;
     if let Some(now_ms) = ids_ms {
-        step = step.with_ids(ids::in_batches(data, &limits, now_ms, has_schedules)?);
+        step = step.with_ids(ids::in_batches(data, &limits, now_ms)?);
     }
     Ok(Import {
         at,

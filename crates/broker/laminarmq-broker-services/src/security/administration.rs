@@ -97,10 +97,6 @@ pub(super) async fn commit(
     context: RequestContext<'_>,
     command: SecurityCommand,
 ) -> Result<(), AdminError> {
-    // A node of an earlier version would stop at the command.
-    if context.node.image().level() < command.level() {
-        return Err(SecurityRejection::Level.into());
-    }
     let proposal = context.node.controller.propose(Command::Security(command));
     let ongoing = "the change may still take effect";
     let applied = within(ADMIN_CHANGE_WAIT_MAX, ongoing, proposal).await?;

@@ -34,7 +34,7 @@ pub struct Security {
 
 impl Security {
     /// The error names the setting, and says what to do.
-    pub fn new(config: &BrokerConfig, tls: Arc<ServerTls>, now_ms: i64) -> Result<Self, String> {
+    pub fn new(config: &BrokerConfig, tls: Arc<ServerTls>) -> Result<Self, String> {
         let enforcement = match (config.has_logins(), config.security.acl_mode) {
             (false, _) => Enforcement::Off,
             (true, AclMode::Log) => Enforcement::Log,
@@ -46,7 +46,7 @@ impl Security {
         }
         Ok(Self {
             tls,
-            logins: logins::Logins::new(&config.security, now_ms)?,
+            logins: logins::Logins::new(&config.security)?,
             authorizer,
             throttles: throttles::Throttles::default(),
             audit: audit::Audit::new(config),

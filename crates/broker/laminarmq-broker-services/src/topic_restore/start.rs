@@ -10,7 +10,6 @@ use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoredLetters, SavedTopic};
-use laminarmq_metadata::queues::schedules::ScheduleRejection;
 use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
 use laminarmq_metadata::topics::{ReplicationOrigin, Resource};
@@ -18,7 +17,6 @@ use laminarmq_metadata::{CreateError, MetadataState, NewTopic, Topic, TopicImage
 use laminarmq_replica::Tier;
 use laminarmq_shard::space::DiskSpace;
 use laminarmq_types::ShardError;
-use laminarmq_types::features::Feature;
 use laminarmq_types::mirrors::MIRROR_SOURCE;
 use laminarmq_types::registry::NodeState;
 use laminarmq_types::retention::EXPIRY_SUSPENDED;
@@ -188,13 +186,7 @@ fn check_schedules(
     let job_bytes = schedules
         .iter()
         .map(|(_, schedule)| schedule.spec.job_bytes());
-    let checked = if image.level().has(Feature::Schedules) {
-        image
-            .schedules()
-            .check_room(schedules.count(), job_bytes.sum())
-    } else {
-        Err(ScheduleRejection::Level)
-    };
+    let checked = (image.schedules()).check_room(schedules.count(), job_bytes.sum());
     checked.map_err(|rejection| QueueError::Invalid(rejection.to_string()))
 }
 

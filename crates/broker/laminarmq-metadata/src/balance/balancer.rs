@@ -5,7 +5,6 @@ use super::view::{ClusterView, Condition};
 use super::voters;
 use crate::{Command, Image};
 use laminarmq_replica::Membership;
-use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::BALANCE_IDLE_INTERVAL;
 use laminarmq_types::registry::{NodeCommand, NodeState};
@@ -35,7 +34,6 @@ pub struct Balancer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Urgent {
     registry_revision: u64,
-    level: FeatureLevel,
     /// With two nodes, that topic is created without its second copy.
     internal_topics: usize,
 }
@@ -54,7 +52,6 @@ impl Balancer {
     pub fn is_due(&self, image: &Image, now: Duration) -> bool {
         let urgent = Urgent {
             registry_revision: image.registry().revision,
-            level: image.level(),
             internal_topics: [GROUPS_TOPIC, TRANSACTIONS_TOPIC, SCHEMAS_TOPIC]
                 .iter()
                 .filter_map(|it| image.topic(it))
@@ -104,7 +101,6 @@ impl Balancer {
         let is_idle = is_even && commands.is_empty() && members.is_some() && !is_leaving;
         let urgent = Urgent {
             registry_revision: view.registry.revision,
-            level: view.level,
             internal_topics: view
                 .topics
                 .iter()

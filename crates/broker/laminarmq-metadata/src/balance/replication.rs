@@ -9,7 +9,6 @@ use super::view::{ClusterView, Condition};
 use crate::move_plan::{nodes_left, plan_node_state};
 use crate::topics::ReplicationOrigin;
 use crate::{NodeError, Topic, TopicPartition};
-use laminarmq_types::features::Feature;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::limits::REPLICATION_DEFAULT;
 use laminarmq_types::moves::{Placement, Voting};
@@ -61,8 +60,7 @@ impl<'a> ClusterView<'a> {
             Some(ReplicationOrigin::Default) => self.default_replicas(),
             _ => 0,
         };
-        let follows_queues = self.level.has(Feature::FollowedDefaults)
-            && ReplicationOrigin::of(topic) != Some(ReplicationOrigin::Client);
+        let follows_queues = ReplicationOrigin::of(topic) != Some(ReplicationOrigin::Client);
         match self.replication.queues.get(&topic.id) {
             Some(queues) if follows_queues => {
                 let of_queue = |queue: &&Topic| queue.replicas().max(by_default(queue));

@@ -2,7 +2,6 @@ use super::*;
 use crate::{Command, Topic, TopicPartition, spread};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Membership};
-use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{Incarnations, NodeId};
 use laminarmq_types::moves::{Placement, Voting};
 use laminarmq_types::registry::{NodeCommand, NodeInfo, NodeState, Registry};
@@ -60,7 +59,6 @@ impl Cluster {
 
     fn view(&self) -> ClusterView<'_> {
         ClusterView {
-            level: FeatureLevel::SUPPORTED,
             registry: &self.registry,
             topics: vec![&self.topic],
             conditions: self.conditions.clone(),

@@ -3,7 +3,6 @@
 use crate::{Image, Topic, TopicPartition};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::GroupId;
-use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct ClusterView<'a> {
-    pub level: FeatureLevel,
     pub registry: &'a Registry,
     pub topics: Vec<&'a Topic>,
     /// The nodes that are not [`Condition::Up`].

@@ -82,6 +82,7 @@ fn checkpoints_of_earlier_levels_are_decoded_without_the_later_parts() {
         (7, vec![&topics[..], registry, security]),
         (17, vec![&topics[..], registry, security]),
         (18, vec![&topics[..], registry, security, claims]),
+        (25, vec![&topics[..], registry, security, claims]),
     ] {
         let stored = [&level.to_le_bytes()[..], &parts.concat()].concat();
         let expected = moving_at(level, Voting::All);

@@ -1,6 +1,8 @@
 use super::*;
 use crate::topics::{Edit, Operation};
-use crate::{Alteration, CreatePolicy, NewTopic, SettingsChange, plan_alter, plan_create};
+use crate::{
+    Alteration, CreatePolicy, CreateTopic, NewTopic, SettingsChange, plan_alter, plan_create,
+};
 use laminarmq_kafka::Uuid;
 use laminarmq_types::ids::NodeId;
 
@@ -16,13 +18,12 @@ struct Node {
 }
 
 impl Node {
-    fn at(level: FeatureLevel) -> Self {
+    fn new() -> Self {
         let mut node = Self {
             state: MetadataState::new(),
             defaults: RetentionDefaults::default(),
             default: None,
         };
-        node.state.apply(Command::FinalizeLevel { level: level.0 });
         node.follow(Some(WEEK));
         node
     }
@@ -47,6 +48,18 @@ impl Node {
     }
 
     fn create(&mut self, name: &str, chosen: Option<u64>) {
+        let command = self.creation(name, chosen);
+        self.state.apply(Command::CreateTopic(command));
+    }
+
+    /// As a cluster below feature level 26 has stored it.
+    fn create_without_origin(&mut self, name: &str, ms: u64) {
+        let mut command = self.creation(name, Some(ms));
+        command.settings.retain(|name, _| name == RETENTION_MS);
+        self.state.apply(Command::CreateTopic(command));
+    }
+
+    fn creation(&self, name: &str, chosen: Option<u64>) -> CreateTopic {
         let pair = |ms: u64| (RETENTION_MS.to_owned(), Some(ms.to_string()));
         let requested = NewTopic {
             name: name.to_owned(),
@@ -54,8 +67,8 @@ impl Node {
             ..NewTopic::default()
         };
         let id = Uuid([u8::try_from(self.state.topics().count() + 1).unwrap(); 16]);
-        let plan = plan_create(&self.state, &self.policy(), requested, 0, id).unwrap();
-        self.state.apply(Command::CreateTopic(plan.command));
+        let plan = plan_create(&self.state, &self.policy(), requested, 0, id);
+        plan.unwrap().command
     }
 
     fn alter(&mut self, topic: &str, change: SettingsChange) {
@@ -93,13 +106,9 @@ impl Node {
     }
 }
 
-fn level_without_origins() -> FeatureLevel {
-    FeatureLevel(Feature::FollowedDefaults.level().0 - 1)
-}
-
 #[test]
 fn default_only_lengthens_inherited_retentions() {
-    let mut node = Node::at(FeatureLevel::SUPPORTED);
+    let mut node = Node::new();
     node.create("a", None);
     node.create("b", Some(WEEK));
     node.create("c", None);
@@ -128,31 +137,38 @@ fn topic_from_a_point_without_origins_follows_if_it_has_the_built_in_default() {
 
 #[test]
 fn former_default_identifies_topics_without_an_origin() {
-    let mut node = Node::at(level_without_origins());
-    node.create("a", None);
-    node.create("b", Some(2 * DAY));
-    node.follow(Some(DAY));
-    node.create("c", None);
+    let mut node = Node::new();
+    node.defaults.add(Some(DAY));
+    node.create_without_origin("a", WEEK);
+    node.create_without_origin("b", 2 * DAY);
+    node.create_without_origin("c", DAY);
+    node.create_without_origin("d", DAY);
+    node.choose("d", Some(WEEK));
     node.follow(Some(MONTH));
-    assert_eq!(node.stored(), [Some(MONTH), Some(2 * DAY), Some(MONTH)]);
-    // Nodes of an earlier release stop at a config that they do not know.
-    assert!(node.state.topics().all(|topic| topic.settings.len() == 1));
+    let raised = [Some(MONTH), Some(2 * DAY), Some(MONTH), Some(WEEK)];
+    assert_eq!(node.stored(), raised);
 
-    node.choose("c", Some(WEEK));
-    let level = FeatureLevel::SUPPORTED.0;
-    node.state.apply(Command::FinalizeLevel { level });
-    node.follow(Some(MONTH));
+    // Their origins are recorded now.
     node.defaults = RetentionDefaults::default();
     node.follow(None);
-    assert_eq!(node.stored(), [None, Some(2 * DAY), Some(WEEK)]);
+    assert_eq!(node.stored(), [None, Some(2 * DAY), None, Some(WEEK)]);
+}
+
+#[test]
+fn origin_is_recorded_although_the_default_has_not_changed() {
+    let mut node = Node::new();
+    node.create_without_origin("a", WEEK);
+    assert!(RetentionDefaults::are_needed(&node.state));
+    node.follow(Some(WEEK));
+    assert!(!RetentionDefaults::are_needed(&node.state));
 }
 
 #[test]
 fn longer_default_is_in_effect_before_its_command() {
-    for level in [level_without_origins(), FeatureLevel::SUPPORTED] {
-        let mut node = Node::at(level);
-        node.create("a", None);
-        let topic = node.state.topic("a").unwrap();
+    let mut node = Node::new();
+    node.create("a", None);
+    node.create_without_origin("b", WEEK);
+    for topic in node.state.topics() {
         for (default, expected) in [
             (Some(MONTH), Some(MONTH)),
             (Some(DAY), Some(WEEK)),
@@ -168,7 +184,7 @@ fn longer_default_is_in_effect_before_its_command() {
 
 #[test]
 fn late_command_changes_neither_a_choice_nor_a_longer_retention() {
-    let mut node = Node::at(FeatureLevel::SUPPORTED);
+    let mut node = Node::new();
     node.create("a", None);
     let late = node.defaults.next_command(&node.state, Some(2 * WEEK));
     node.follow(Some(MONTH));

@@ -1,22 +1,11 @@
 //! How the configs of work queues depend on each other, on the other configs of their topic, and on its name.
 
-use super::settings::{
-    QUEUE_BURST, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER, QUEUE_PAUSED_UNTIL, QUEUE_RATE,
-};
+use super::settings::{QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
 use crate::topics::settings::{SettingError, TopicSettings};
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::limits::{QUEUE_SEGMENT_BYTES_DEFAULT, TOPIC_NAME_BYTES_MAX};
 use laminarmq_types::queues::Order;
 use laminarmq_types::queues::dead_letter::TOPIC_PREFIX;
 use std::collections::BTreeMap;
-
-/// The configs that a cluster at this level neither stores nor describes, because tools set what is described.
-pub(crate) fn configs_missing_at(level: FeatureLevel) -> &'static [&'static str] {
-    if level.has(Feature::QueuePacing) {
-        return &[];
-    }
-    &[QUEUE_RATE, QUEUE_BURST, QUEUE_PAUSED_UNTIL]
-}
 
 impl TopicSettings {
     /// Sets the defaults that are different in a declared queue, for a topic that stores `pairs`.
@@ -59,17 +48,8 @@ impl TopicSettings {
         }
     }
 
-    /// Checks the rate and the end of a pause, for a topic that stores `pairs`.
-    pub(crate) fn check_pacing(
-        &self,
-        pairs: &BTreeMap<String, String>,
-        partitions: usize,
-        level: FeatureLevel,
-    ) -> Result<(), SettingError> {
-        let mut missing = configs_missing_at(level).iter();
-        if let Some(name) = missing.find(|name| pairs.contains_key(**name)) {
-            return Err(SettingError::NotFinalized(name));
-        }
+    /// Checks that a topic with this number of partitions can have the rate.
+    pub(crate) fn check_rate(&self, partitions: usize) -> Result<(), SettingError> {
         if self.queue.rate.is_limit() && partitions > 1 {
             return Err(SettingError::RateOfPartitions(partitions));
         }

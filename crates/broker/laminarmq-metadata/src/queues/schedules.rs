@@ -44,10 +44,6 @@ pub enum ScheduleRejection {
         ALL_JOBS_BYTES_MAX >> 20
     )]
     Full,
-    #[error(
-        "schedules need the upgrade of the cluster to be finalized; run `laminarmq cluster finalize-upgrade`"
-    )]
-    Level,
 }
 
 /// Those of one queue, by their names.
@@ -190,7 +186,7 @@ impl Schedules {
         })
     }
 
-    /// Writes nothing if there are none, so that a checkpoint below feature level 26 keeps its format.
+    /// Writes no count, so they must be the last part of a checkpoint.
     pub(crate) fn encode(&self, out: &mut Encoder) {
         for (topic, of_queue) in self.topics() {
             for (name, schedule) in of_queue.iter() {
@@ -330,9 +326,10 @@ mod tests {
         }))
     }
 
-    fn state_at(level: FeatureLevel) -> MetadataState {
+    fn state_with_topic() -> MetadataState {
         let mut state = MetadataState::new();
-        state.apply(Command::FinalizeLevel { level: level.0 });
+        let level = FeatureLevel::PREVIOUS.0;
+        state.apply(Command::FinalizeLevel { level });
         state.apply(Command::CreateTopic(CreateTopic {
             topic_id: TOPIC,
             name: "reports".to_owned(),
@@ -362,7 +359,7 @@ mod tests {
 
     #[test]
     fn a_schedule_changes_only_from_the_expected_one_and_ends_with_its_topic() {
-        let mut state = state_at(FeatureLevel::SUPPORTED);
+        let mut state = state_with_topic();
         assert_eq!(change(&mut state, "a", None, schedule("one")), Ok(()));
         assert_eq!(change(&mut state, "a", None, schedule("one")), Ok(()));
         let late = change(&mut state, "a", None, schedule("two"));
@@ -375,7 +372,7 @@ mod tests {
 
     #[test]
     fn added_replaced_and_deleted_schedules_count_as_changed() {
-        let mut state = state_at(FeatureLevel::SUPPORTED);
+        let mut state = state_with_topic();
         for name in ["deleted", "kept", "replaced"] {
             change(&mut state, name, None, schedule("one")).unwrap();
         }
@@ -389,15 +386,8 @@ mod tests {
     }
 
     #[test]
-    fn schedules_need_their_level_and_room() {
-        let old = change(
-            &mut state_at(FeatureLevel::PREVIOUS),
-            "a",
-            None,
-            schedule(""),
-        );
-        assert_eq!(old, Err(ScheduleRejection::Level));
-        let mut state = state_at(FeatureLevel::SUPPORTED);
+    fn number_of_schedules_is_limited() {
+        let mut state = state_with_topic();
         for number in 0..SCHEDULES_MAX {
             change(&mut state, &number.to_string(), None, schedule("")).unwrap();
         }

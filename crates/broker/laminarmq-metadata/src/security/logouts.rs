@@ -91,8 +91,7 @@ impl Logout {
 mod tests {
     use super::*;
     use crate::security::acls::tests::from_hex;
-    use crate::{Applied, Command, MetadataState, SecurityCommand, SecurityState};
-    use laminarmq_types::features::Feature;
+    use crate::{SecurityCommand, SecurityState};
 
     fn logout(user: &str, expires_ms: i64, now_ms: i64) -> Logout {
         Logout {
@@ -137,18 +136,5 @@ mod tests {
         assert_eq!(logouts.apply(logout("0", 99, 98)), Ok(()));
         assert_eq!(logouts.apply(logout("shop", 200, 100)), Ok(()));
         assert_eq!(Vec::from_iter(logouts.0.keys()), ["shop"]);
-    }
-
-    #[test]
-    fn a_logout_needs_its_feature_level() {
-        let mut state = MetadataState::new();
-        let needed = Feature::StoredLogouts.level().0;
-        for (level, is_stored) in [(needed - 1, false), (needed, true)] {
-            state.apply(Command::FinalizeLevel { level });
-            let command = SecurityCommand::Logout(logout("shop", 9, 0));
-            let applied = state.apply(Command::Security(command));
-            assert_eq!(matches!(applied, Applied::Security(Ok(()))), is_stored);
-            assert_eq!(state.security().logouts.contains("shop", 9), is_stored);
-        }
     }
 }

@@ -20,7 +20,7 @@ pub use users::*;
 
 use super::codec::{CommandError, Decoder, Encoder};
 use laminarmq_replica::wire::Decode;
-use laminarmq_types::features::{Feature, FeatureLevel};
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use std::sync::Arc;
 
@@ -123,14 +123,6 @@ impl SecurityState {
 }
 
 impl SecurityCommand {
-    /// The finalized level below which the command has no effect.
-    pub fn level(&self) -> FeatureLevel {
-        match self {
-            Self::Logout(_) => Feature::StoredLogouts.level(),
-            _ => SECURITY_LEVEL,
-        }
-    }
-
     pub(super) fn encode(&self, out: &mut Encoder) {
         match self {
             Self::Users(it) => it.encode(out.kind(USERS)),

@@ -4,11 +4,14 @@ use super::{Applied, MetadataState};
 use crate::Topic;
 use crate::partition::VOTING_LEVEL;
 use crate::topics::ReplicationOrigin;
-use laminarmq_types::features::Feature;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::moves::{Goal, MoveCommand, MoveStep, Target};
 use laminarmq_types::registry::{NodeCommand, Registry};
 use std::sync::Arc;
+
+/// From this level on, the join of a second node changes the topics. A stored join of an earlier level must not.
+const ORIGINS_LEVEL: FeatureLevel = FeatureLevel(26);
 
 impl MetadataState {
     pub fn registry(&self) -> &Arc<Registry> {
@@ -75,11 +78,11 @@ impl MetadataState {
     fn unchoose_replication(&mut self) -> Vec<Arc<Topic>> {
         let mut changed = Vec::new();
         for topic in self.topics.values_mut() {
-            if self.level.has(Feature::FollowedDefaults)
+            if self.level >= ORIGINS_LEVEL
                 && !topic.is_internal()
                 && ReplicationOrigin::of(topic) != Some(ReplicationOrigin::Default)
             {
-                ReplicationOrigin::Default.store(&mut Arc::make_mut(topic).settings, self.level);
+                ReplicationOrigin::Default.store(&mut Arc::make_mut(topic).settings);
                 changed.push(Arc::clone(topic));
             }
         }

@@ -7,7 +7,7 @@
 mod send_queue;
 mod window;
 
-pub use send_queue::{Allowance, Full, Item, QueueLimits, SendQueue, Slice};
+pub use send_queue::{Full, Item, QueueLimits, SendQueue, Slice};
 pub use window::Window;
 
 use std::time::Duration;

@@ -34,14 +34,6 @@ pub struct QueueLimits {
     pub keeps_order_of_calls: bool,
 }
 
-/// What a write may have besides the urgent items.
-#[derive(Debug, Clone, Copy)]
-pub struct Allowance {
-    pub bytes: usize,
-    /// Whether the receiver can join slices. Otherwise a larger item is sent whole.
-    pub has_slices: bool,
-}
-
 /// A part of a large item. It follows the whole items of its write.
 #[derive(Debug)]
 pub struct Slice<C> {
@@ -204,13 +196,14 @@ impl<C: AsRef<[u8]>> SendQueue<C> {
                 .count() as u64
     }
 
-    /// Moves the items of the next write to `whole`, which must be empty. Without an allowance, these are only urgent ones.
+    /// Moves the items of the next write to `whole`, which must be empty. `allowance` is the number of bytes that the write
+    /// may have besides the urgent items. `None`: it has only urgent ones.
     pub fn next_write(
         &mut self,
-        allowance: Option<Allowance>,
+        allowance: Option<usize>,
         whole: &mut Vec<Item<C>>,
     ) -> Option<Slice<C>> {
-        let write_bytes = allowance.map(|it| it.bytes.min(self.limits.write_bytes));
+        let write_bytes = allowance.map(|bytes| bytes.min(self.limits.write_bytes));
         let all_fit = Some(self.message_bytes + self.call_bytes) <= write_bytes
             && self.unsorted.len() <= self.limits.write_len;
         if all_fit && self.flows.is_empty() && self.urgent.is_empty() {
@@ -225,16 +218,16 @@ impl<C: AsRef<[u8]>> SendQueue<C> {
         let allowance = allowance?;
         let sent = self.take_whole(allowance, whole);
         let is_due = sent == 0 && whole.len() < self.limits.write_len;
-        is_due.then(|| self.take_slice(allowance.bytes))?
+        is_due.then(|| self.take_slice(allowance))?
     }
 
     /// Takes the items whose turn comes before that of any item that needs slices. Returns their bytes.
-    fn take_whole(&mut self, allowance: Allowance, whole: &mut Vec<Item<C>>) -> usize {
-        let write_bytes = allowance.bytes.min(self.limits.write_bytes);
+    fn take_whole(&mut self, allowance: usize, whole: &mut Vec<Item<C>>) -> usize {
+        let write_bytes = allowance.min(self.limits.write_bytes);
         let mut sent = 0;
         while let Some((&turn, &(flow, ref item))) = self.sorted.first_key_value() {
             let bytes = item.bytes();
-            let needs_slices = allowance.has_slices && bytes > allowance.bytes;
+            let needs_slices = bytes > allowance;
             if needs_slices
                 || self.sliced.as_ref().is_some_and(|it| it.turn < turn)
                 || (sent > 0 && sent + bytes > write_bytes)

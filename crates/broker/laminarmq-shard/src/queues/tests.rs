@@ -279,18 +279,12 @@ fn late_outcome_counts_while_the_job_is_unchanged() {
 }
 
 #[test]
-fn late_outcome_is_stale_in_a_plain_group_and_before_the_feature_level() {
-    let earlier = Policy {
-        takes_late_outcomes: false,
-        ..Policy::QUEUE
-    };
-    for policy in [Policy::PLAIN, earlier] {
-        let mut queue = Queue::with(policy, 1);
-        queue.take(LEASE, 1);
-        queue.pass(3_600_001);
-        queue.fail_over();
-        assert_eq!(queue.end(&[0], Outcome::Accept), Err(Stale::NotHeld));
-    }
+fn late_outcome_is_stale_in_a_plain_group() {
+    let mut queue = Queue::with(Policy::PLAIN, 1);
+    queue.take(LEASE, 1);
+    queue.pass(3_600_001);
+    queue.fail_over();
+    assert_eq!(queue.end(&[0], Outcome::Accept), Err(Stale::NotHeld));
 }
 
 #[test]

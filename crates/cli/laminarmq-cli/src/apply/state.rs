@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laminarmq_admin::acls::{self, Acl};
 use laminarmq_admin::quotas::{self, Entity, Quota};
 use laminarmq_admin::users::{self, Users};
-use laminarmq_admin::{Admin, ClientError, Feature, Topic, chosen, queues};
+use laminarmq_admin::{Admin, ClientError, Topic, chosen, queues};
 use laminarmq_control::OPERATOR_PREFIX;
 use laminarmq_control::chosen::Chosen;
 use laminarmq_control::explain::Question;
@@ -31,8 +31,6 @@ pub(super) struct State {
     pub(super) has_mirrored_grants: bool,
     /// It lacks the topics whose configs the caller may not describe.
     pub(super) chosen: BTreeMap<String, Chosen>,
-    /// False for Kafka, and for a cluster below the feature level of schedules.
-    pub(super) takes_schedules: bool,
     pub(super) schedules: Schedules,
     pub(super) users: Result<Users, ClientError>,
     /// `None`: the cluster has no authorizer, so every client may do everything.
@@ -53,11 +51,9 @@ impl State {
             acls::list(admin),
             quotas::describe(admin, &all),
         );
-        let takes_schedules = has_control && admin.has_feature(Feature::Schedules).await?;
         let by_name = topics.into_iter().map(|topic| (topic.name.clone(), topic));
         let mut state = Self {
             has_control,
-            takes_schedules,
             schedules: Schedules::new(),
             topics: by_name.collect(),
             has_mirrored_grants,
@@ -69,7 +65,7 @@ impl State {
             },
             quotas,
         };
-        if takes_schedules && state.topics.keys().any(|name| state.is_queue(name)) {
+        if has_control && state.topics.keys().any(|name| state.is_queue(name)) {
             state.schedules = read_schedules(admin).await?;
         }
         Ok(state)

@@ -13,7 +13,6 @@ use serde_json::json;
 use super::client::millis;
 use super::options::OptionArgs;
 use super::target::{Queue, Target};
-use super::upgrade;
 use crate::confirm::{ConfirmArgs, Decision};
 use crate::losses;
 use crate::values::quantity;
@@ -70,7 +69,6 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             .hint("add a flag, such as --max-deliveries 10"));
     }
     let queue = args.target.connect().await?;
-    upgrade::require_options(&queue.client.cluster, &options).await?;
     let warnings = loss_warnings(&queue, &options).await;
     let question = "Change the queue, and delete these records of finished jobs?";
     let decision = args.confirm.warn_and_ask(&warnings, question);
@@ -109,7 +107,6 @@ pub(super) async fn pause(args: &PauseArgs) -> Result<(), Failure> {
         ..QueueOptions::pause()
     };
     let queue = args.target.connect().await?;
-    upgrade::require_options(&queue.client.cluster, &options).await?;
     change(&queue, &args.target, options, "paused").await
 }
 

@@ -10,7 +10,6 @@ use serde_json::json;
 
 use super::options::OptionArgs;
 use super::target::Target;
-use super::upgrade;
 use crate::topic::typed_setting;
 use crate::topic_config::Configs;
 
@@ -89,7 +88,6 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let configs = args.configs.iter().cloned().collect();
     let new = args.settings.queue(args.partitions, args.replicas, configs);
-    upgrade::require_options(&queue.client.cluster, &new.options).await?;
     let is_created = match queue.change(QueueAction::Create(new)).await {
         Err(QueueError::Exists) if args.if_not_exists => false,
         result => queue.explain(result).await.map(|()| true)?,

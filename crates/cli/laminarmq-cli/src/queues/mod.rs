@@ -18,7 +18,6 @@ pub(crate) mod schedules;
 mod send;
 mod target;
 mod times;
-pub(crate) mod upgrade;
 mod work;
 
 use clap::Subcommand;

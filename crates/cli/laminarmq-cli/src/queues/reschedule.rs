@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use laminarmq_admin::Feature;
 use laminarmq_client::clock;
 use laminarmq_control::queues::{JobId, QueueAction};
 use laminarmq_text::failure::Failure;
@@ -12,7 +11,7 @@ use serde_json::json;
 
 use super::delay::{check_delay, clock_lead_ms, parse_time};
 use super::job::JobArgs;
-use super::{times, upgrade};
+use super::times;
 use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
@@ -39,8 +38,6 @@ pub(crate) struct MoveArgs {
 pub(super) async fn run(args: &MoveArgs) -> Result<(), Failure> {
     let target = &args.job.target;
     let queue = target.connect().await?;
-    let admin = &queue.client.cluster;
-    upgrade::require(admin, Feature::JobReplacements, "move a job").await?;
     let delay_max_ms = queue.explain(queue.ask(QueueAction::Find).await).await?;
     let now_ms = clock::wall_ms().saturating_add(clock_lead_ms(&queue).await);
     let due_ms = args.at.unwrap_or_else(|| {

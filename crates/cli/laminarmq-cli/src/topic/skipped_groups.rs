@@ -77,11 +77,7 @@ impl SkippedGroups {
             human::plural(named.len() as u64, "group"),
             named.join(", ")
         ));
-        // A node of version 0.4.0 does not say where the offsets are.
-        let commands = match Vec::from_iter(self.commands.iter().cloned()).join(" and ") {
-            commands if commands.is_empty() => "`laminarmq group seek`".to_owned(),
-            commands => commands,
-        };
+        let commands = Vec::from_iter(self.commands.iter().cloned()).join(" and ");
         Err(failure.hint(format_args!(
             "to move a group to them, stop its consumers, and run {commands}; if a node has restarted since, its log has the offsets for `laminarmq group seek`"
         )))

@@ -7,7 +7,6 @@ mod checks;
 mod manifest;
 mod migration;
 mod requests;
-mod unfinalized;
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +28,7 @@ const FIXTURES: [&str; 4] = [
 ];
 const WAIT_SECONDS: u64 = 60;
 /// The level to which a start raises older data.
-const MIGRATED_LEVEL: u64 = 25;
+const MIGRATED_LEVEL: u64 = 26;
 
 /// An unpacked fixture.
 struct Fixture {

@@ -132,7 +132,7 @@ async fn add_reports(admin: &Admin, nodes: &[Node], seen: &mut Observation) {
     }
 }
 
-/// The report of version 0.4.0 does not say whether the disk is full, so the usage does for all versions.
+/// Only the usage says whether the disk is full.
 async fn report_of(admin: &Admin, node: &Node) -> Result<(NodeReport, NodeUsage), ClientError> {
     let health = Request::Health;
     let usage = Request::Usage(UsageRequest::Node);

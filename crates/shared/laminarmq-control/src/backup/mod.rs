@@ -18,7 +18,6 @@ pub enum BackupRequest {
     Restart {
         previous: Option<String>,
         /// The store is lost, so the request fails while any topic is tiered.
-        #[serde(default)]
         without_tiers: bool,
     },
     /// Confirms that the cluster is meant to have no backup. Returns the location of the one that it had, if any.
@@ -67,7 +66,8 @@ pub struct BackupReport {
     pub settings: BackupSettings,
     /// Whether the node leads the metadata. The others know only what they have heard since their start.
     pub is_leader: bool,
-    /// Always false. Version 0.4.0 cannot decode a report without it.
+    /// Always false. Version 0.5.0 cannot decode a report without it.
+    #[serde(default)]
     pub awaits_upgrade: bool,
     /// For how long the node has run.
     pub uptime_ms: u64,

@@ -4,7 +4,6 @@ mod clocks;
 pub mod disks;
 mod finding;
 mod kind;
-mod previous;
 mod report;
 mod views;
 

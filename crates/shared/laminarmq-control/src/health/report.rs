@@ -1,6 +1,5 @@
 //! The response to [`Request::Health`](crate::messages::Request::Health).
 
-use super::previous::Message;
 use super::{Finding, Subject};
 use crate::backup::{BackupReport, RestoredTopics};
 use crate::messages::{ClockReport, CorruptReplica, LostPartitions, SlowDisk};
@@ -8,12 +7,38 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(from = "Message", into = "Message")]
+#[serde(into = "Message")]
 pub struct NodeReport {
     pub node: i32,
     /// All that the node can judge alone.
     pub findings: Vec<Finding>,
+    #[serde(flatten)]
     pub facts: Facts,
+}
+
+/// A [`NodeReport`] as it is sent. Version 0.5.0 cannot decode one without the three lists, but ignores their content.
+#[derive(Serialize)]
+struct Message {
+    node: i32,
+    findings: Vec<Finding>,
+    #[serde(flatten)]
+    facts: Facts,
+    corrupt: [(); 0],
+    lost: [(); 0],
+    mirrors: [(); 0],
+}
+
+impl From<NodeReport> for Message {
+    fn from(report: NodeReport) -> Self {
+        Self {
+            node: report.node,
+            findings: report.findings,
+            facts: report.facts,
+            corrupt: [],
+            lost: [],
+            mirrors: [],
+        }
+    }
 }
 
 /// The input of the rules that compare nodes.
@@ -75,5 +100,58 @@ impl NodeReport {
             Subject::Losses(partitions) => partitions.as_slice(),
             _ => &[],
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::disks;
+    use serde_json::{Value, json};
+
+    /// Version 0.5.0 requires each field that is not null here.
+    fn report_for_0_5_0() -> Value {
+        json!({
+            "node": 1,
+            "findings": [],
+            "unreachable": [],
+            "leaderless": [],
+            "min_in_sync": {},
+            "hidden": { "leaderless": 0, "under_replicated": 0, "overdue": 0 },
+            "settings": {},
+            "backup": null,
+            "abandoned_backup": null,
+            "restored": {
+                "unfinished": { "count": 0, "names": [] },
+                "suspended": { "count": 0, "names": [] },
+            },
+            "corrupt": [],
+            "lost": [],
+            "mirrors": [],
+        })
+    }
+
+    #[test]
+    fn report_has_the_fields_that_version_0_5_0_requires() {
+        let mut report = NodeReport {
+            node: 1,
+            ..NodeReport::default()
+        };
+        assert_eq!(json!(report), report_for_0_5_0());
+        report.facts.backup = Some(BackupReport::default());
+        assert_eq!(json!(report)["backup"]["awaits_upgrade"], false);
+    }
+
+    #[test]
+    fn finding_that_version_0_5_0_also_sends_in_a_list_counts_once() {
+        let replicas = [CorruptReplica::default()];
+        let mut message = report_for_0_5_0();
+        message["findings"] = json!(disks::corrupt(1, &replicas));
+        message["corrupt"] = json!(replicas);
+        message["mirrors"] = json!(["Expired. Renew it"]);
+        message["slow"] = Value::Null;
+        message["clock"] = Value::Null;
+        let report: NodeReport = serde_json::from_value(message).unwrap();
+        assert_eq!((report.findings.len(), report.corrupt().count()), (1, 1));
     }
 }

@@ -125,7 +125,6 @@ pub struct Step {
     pub bytes: usize,
     /// Whether the sender copies the ids of jobs too. Only then does a queue take ids from these records, since nothing else
     /// corrects them.
-    #[serde(default)]
     pub follows_ids: bool,
 }
 
@@ -151,7 +150,7 @@ pub struct TopicReport {
 pub struct Remark {
     pub severity: Severity,
     pub text: String,
-    /// Whether it only says that a cluster has not responded. The previous release drops this field, and the remark is then shown.
+    /// Whether it only says that a cluster has not responded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_outage: bool,
 }

@@ -50,8 +50,7 @@ pub struct LedgerState {
     pub has_workers: bool,
     /// All but the timetables and the endings. Empty without details.
     pub jobs: Encoded,
-    /// How its recent jobs have ended. Empty without details, and before feature level 26.
-    #[serde(default)]
+    /// How its recent jobs have ended. Empty without details.
     pub endings: Encoded,
     /// By the index of the entry that lists their jobs.
     pub timetables: Vec<(u64, TimetableSummary)>,
@@ -78,8 +77,6 @@ pub enum ShareChange {
         expected: Option<u64>,
         /// `None` removes the ledger.
         jobs: Option<Encoded>,
-        /// A target below feature level 26 ignores them.
-        #[serde(default)]
         endings: Encoded,
         /// By the index of an entry of the target.
         timetables: Vec<(u64, TimetableSummary)>,

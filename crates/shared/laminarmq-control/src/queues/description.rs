@@ -15,7 +15,6 @@ pub struct QueuePage {
 pub struct QueueDescription {
     pub name: String,
     /// That of its topic.
-    #[serde(default)]
     pub id: [u8; 16],
     pub replicas: usize,
     pub policy: QueuePolicy,
@@ -31,10 +30,8 @@ pub struct QueueDescription {
     /// Each names its partitions.
     pub problems: Vec<String>,
     /// The first 100 queues whose dead letters it takes, of those that the caller may describe. A list leaves them out.
-    #[serde(default)]
     pub sources: Vec<String>,
     /// The number of its schedules.
-    #[serde(default)]
     pub schedules: usize,
 }
 
@@ -61,13 +58,10 @@ pub struct QueuePolicy {
     pub partitioner: Option<String>,
     pub is_paused: bool,
     /// When the present pause ends by itself, in milliseconds since the Unix epoch.
-    #[serde(default)]
     pub paused_until_ms: Option<i64>,
     /// `None`: no limit is set.
-    #[serde(default)]
     pub rate: Option<Rate>,
     /// Set together with the rate.
-    #[serde(default)]
     pub burst: Option<u32>,
 }
 

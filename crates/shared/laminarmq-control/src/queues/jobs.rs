@@ -37,7 +37,6 @@ pub struct JobReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<JobId>,
     /// Empty unless the job is shown.
-    #[serde(default)]
     pub explanation: Explanation,
 }
 

@@ -125,7 +125,7 @@ pub struct QueueOptions {
     pub held_max: Option<u64>,
     pub id_window_ms: Option<u64>,
     pub is_paused: Option<bool>,
-    /// With `is_paused`: the pause ends by itself after this time. Nodes of 0.4.0 ignore this and the following options.
+    /// With `is_paused`: the pause ends by itself after this time.
     pub pause_ms: Option<u64>,
     pub rate: Option<Rate>,
     /// The number of deliveries that a queue with a rate saves up.
@@ -138,11 +138,6 @@ impl QueueOptions {
             is_paused: Some(true),
             ..Self::default()
         }
-    }
-
-    /// Whether one of them is set that needs feature level 26.
-    pub fn has_pacing(&self) -> bool {
-        self.pause_ms.is_some() || self.rate.is_some() || self.burst.is_some()
     }
 
     pub fn resume() -> Self {

@@ -1,5 +1,5 @@
-//! The response to a [`ShareRequest`](super::shares::ShareRequest). From [`Feature::JobsAsBytes`] on, the keys, values and headers
-//! of [`ShareAnswer::Jobs`] are empty in its JSON, and follow in an attachment:
+//! The response to a [`ShareRequest`](super::shares::ShareRequest). The keys, values and headers of
+//! [`ShareAnswer::Jobs`] are empty in its JSON, and follow in an attachment:
 //!
 //! ```text
 //! a zero byte; the length of each field that is not null, as an unsigned varint; the bytes of these fields
@@ -12,15 +12,12 @@ use super::shares::{LeaderError, ShareAnswer};
 use crate::messages::{ControlError, attach, frame};
 use bytes::Bytes;
 use laminarmq_kafka::{Reader, Writer};
-use laminarmq_types::features::{Feature, FeatureLevel};
 
-/// Encodes a response with its length, for a cluster at this level.
-pub fn encode(mut result: Result<ShareAnswer, LeaderError>, level: FeatureLevel) -> Bytes {
+/// Encodes a response with its length.
+pub fn encode(mut result: Result<ShareAnswer, LeaderError>) -> Bytes {
     let taken: Vec<_> = match &mut result {
-        Ok(answer) if level.has(Feature::JobsAsBytes) => {
-            fields(answer).map(std::mem::take).collect()
-        }
-        _ => Vec::new(),
+        Ok(answer) => fields(answer).map(std::mem::take).collect(),
+        Err(_) => Vec::new(),
     };
     let json = frame(&[], &Ok::<_, ControlError>(result));
     if taken.is_empty() {
@@ -33,7 +30,7 @@ pub fn encode(mut result: Result<ShareAnswer, LeaderError>, level: FeatureLevel)
     attach(&json, &[lengths.finish(), taken].concat())
 }
 
-/// Decodes a response of any level, without its length. After an invalid one, the effect of the request is unknown.
+/// Decodes a response without its length. After an invalid one, the effect of the request is unknown.
 pub fn decode(response: &Bytes) -> Result<ShareAnswer, LeaderError> {
     let separator = response.iter().position(|byte| *byte == 0);
     let json = &response[..separator.unwrap_or(response.len())];
@@ -109,12 +106,12 @@ mod tests {
         }
     }
 
-    fn response(jobs: &[Job], level: FeatureLevel) -> Bytes {
-        encode(Ok(ShareAnswer::Jobs(jobs.to_vec())), level).slice(4..)
+    fn response(jobs: &[Job]) -> Bytes {
+        encode(Ok(ShareAnswer::Jobs(jobs.to_vec()))).slice(4..)
     }
 
     #[test]
-    fn jobs_arrive_unchanged_and_within_their_bound_at_each_level() {
+    fn jobs_arrive_unchanged_and_within_their_bound() {
         let jobs = [
             job(None, Some(vec![0; 300].into()), 1),
             job(Some(Bytes::new()), None, 2),
@@ -125,21 +122,18 @@ mod tests {
             ),
             job(None, None, 0),
         ];
-        for level in [FeatureLevel::PREVIOUS, FeatureLevel::SUPPORTED] {
-            let response = response(&jobs, level);
-            assert_eq!(response.contains(&0), level.has(Feature::JobsAsBytes));
-            assert!(response.len() <= jobs.iter().map(Job::json_bytes).sum::<usize>());
-            let Ok(ShareAnswer::Jobs(decoded)) = decode(&response) else {
-                panic!("the response has no jobs at level {level}");
-            };
-            assert_eq!(decoded, jobs);
-        }
+        let response = response(&jobs);
+        assert!(response.len() <= jobs.iter().map(Job::json_bytes).sum::<usize>());
+        let Ok(ShareAnswer::Jobs(decoded)) = decode(&response) else {
+            panic!("the response has no jobs");
+        };
+        assert_eq!(decoded, jobs);
     }
 
     #[test]
     fn an_attachment_of_another_size_is_invalid() {
         let jobs = [job(Some("k".into()), Some("value".into()), 1)];
-        let whole = response(&jobs, FeatureLevel::SUPPORTED);
+        let whole = response(&jobs);
         assert!(whole.ends_with(b"}\0\x01\x05\x02\x01kvalueidk"));
         let longer = Bytes::from([whole.to_vec(), vec![1]].concat());
         let shorter = (1..=13).map(|missing| whole.slice(..whole.len() - missing));

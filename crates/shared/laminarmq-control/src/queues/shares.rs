@@ -40,11 +40,12 @@ pub enum PartitionAction {
     /// Returns [`ShareAnswer::Done`], or [`ShareAnswer::Purged`].
     Change(Change),
     Describe,
+    /// As [`Self::ReportDetails`], without texts. Only version 0.5.0 sends it.
     Acknowledge(Vec<LeaseOutcome>),
     Peek {
         jobs_max: usize,
     },
-    /// As [`Self::Acknowledge`], with a reason for each outcome.
+    /// As [`Self::ReportDetails`], without details. Only version 0.5.0 sends it.
     Report(Vec<LeaseOutcome>, Vec<Option<String>>),
     /// With the offset of the job. Returns [`ShareAnswer::Job`].
     Job(i64, JobAction),
@@ -57,10 +58,10 @@ pub enum PartitionAction {
         id: String,
         from: i64,
         /// Whether it skips the jobs whose ids the window has.
-        #[serde(default)]
         skips_window: bool,
     },
-    /// As [`Self::Report`], with a detail for each outcome too. Feature level 26.
+    /// Outcomes, with their reasons and their details in the same order. Those two lists may end early. Returns
+    /// [`ShareAnswer::Acknowledged`].
     ReportDetails(Vec<LeaseOutcome>, Vec<Option<String>>, Vec<Option<String>>),
     /// With the names of schedules. Returns [`ShareAnswer::Schedules`].
     ReadSchedules(Vec<String>),

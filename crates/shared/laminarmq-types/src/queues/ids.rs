@@ -45,13 +45,12 @@ pub fn claimed_by(record: &Record) -> Result<Option<IdHash>, InvalidId> {
     Ok(id_of(record)?.filter(|_| dead_letter::origin(record, "offset").is_none()))
 }
 
-/// The ids that the records of a mirror take at the time `now_ms`, and their schedules unless those are ignored. An invalid id counts
-/// as none, as in a copied job.
+/// The ids that the records of a mirror take at the time `now_ms`, and their schedules. An invalid id counts as none, as in
+/// a copied job.
 pub fn in_batches(
     data: &Bytes,
     limits: &BatchLimits,
     now_ms: i64,
-    has_schedules: bool,
 ) -> Result<ArrivedIds, BatchError> {
     let mut ids = Vec::new();
     let mut scheduled = Vec::new();
@@ -63,7 +62,7 @@ pub fn in_batches(
             if let Ok(Some(id)) = claimed_by(&record) {
                 ids.push((offset, id));
             }
-            if has_schedules && let Some((name, due_ms)) = schedules::origin_of(&record) {
+            if let Some((name, due_ms)) = schedules::origin_of(&record) {
                 scheduled.push((schedules::key_of(name), ScheduledJob { offset, due_ms }));
             }
         }

@@ -60,10 +60,6 @@ pub struct Policy {
     pub paused_until_ms: i64,
     /// `None`: its deliveries have no rate.
     pub pace: Option<Pace>,
-    /// Whether it stores how jobs have ended, and the details of failures. Only in a queue, from feature level 26.
-    pub keeps_endings: bool,
-    /// Whether a new leader extends leases, and an outcome counts after the end of its lease. Only in a queue, from feature level 26.
-    pub takes_late_outcomes: bool,
     /// For how long a queue remembers the id of a job.
     pub id_window: Duration,
     /// The size of the unfinished jobs from which a queue rejects new ones, in bytes.
@@ -88,8 +84,6 @@ impl Policy {
         is_paused: false,
         paused_until_ms: 0,
         pace: None,
-        keeps_endings: false,
-        takes_late_outcomes: false,
         id_window: super::ids::WINDOW_DEFAULT,
         bytes_max: None,
     };
@@ -99,8 +93,6 @@ impl Policy {
         kind: Kind::Queue,
         isolation: Isolation::ReadCommitted,
         has_delays: true,
-        takes_late_outcomes: true,
-        keeps_endings: true,
         on_failure: OnFailure::DeadLetter,
         backoff: Backoff {
             first: Duration::from_secs(1),
@@ -120,7 +112,7 @@ impl Policy {
         Some(self.paused_until_ms).filter(|end_ms| !self.is_paused && now_ms.max(0) < *end_ms)
     }
 
-    /// Only a queue has notes, parked jobs and ids.
+    /// Only a queue has notes, parked jobs, ids and endings. Only there does an outcome count after the end of its lease.
     pub fn is_queue(&self) -> bool {
         self.kind == Kind::Queue
     }

@@ -13,7 +13,6 @@ use bytes::Buf;
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_security::{ReadHalf, Stream, WriteHalf};
 use laminarmq_shard::envelope::Lane;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -134,8 +133,8 @@ impl Outgoing {
         let Self {
             mut reader,
             socket,
-            feature_level,
             credential,
+            ..
         } = self;
         let pings = Pings::new();
         let writer = Writer {
@@ -144,7 +143,6 @@ impl Outgoing {
             node,
             lane,
             pings: &pings,
-            has_slices: FeatureLevel(feature_level).has(Feature::SlicedFrames),
             batch: Batch::default(),
         };
         tokio::select! {

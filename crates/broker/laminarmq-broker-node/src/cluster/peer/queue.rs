@@ -6,7 +6,7 @@
 use super::calls::Call;
 use crate::limits::{PEER_DRAIN_BYTES, PEER_DRAIN_LEN};
 use laminarmq_shard::envelope::Lane;
-use laminarmq_shard::link::{self, Allowance, QueueLimits, SendQueue};
+use laminarmq_shard::link::{self, QueueLimits, SendQueue};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -104,7 +104,7 @@ impl LaneQueue {
     }
 
     /// See [`SendQueue::next_write`].
-    pub(super) fn next_write(&self, allowance: Option<Allowance>, whole: &mut Vec<Item>) -> Taken {
+    pub(super) fn next_write(&self, allowance: Option<usize>, whole: &mut Vec<Item>) -> Taken {
         let items = &mut self.lock().items;
         Taken {
             slice: items.next_write(allowance, whole),

@@ -12,7 +12,7 @@ use crate::limits::PEER_FINISH_MAX;
 use laminarmq_replica::codec::GatherWriter;
 use laminarmq_security::WriteHalf;
 use laminarmq_shard::envelope::Lane;
-use laminarmq_shard::link::{Allowance, PEER_WINDOW_BYTES_MIN, PEER_WINDOW_PERIOD, Window};
+use laminarmq_shard::link::{PEER_WINDOW_BYTES_MIN, PEER_WINDOW_PERIOD, Window};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -60,8 +60,6 @@ pub(super) struct Writer<'a> {
     pub(super) node: &'a Node,
     pub(super) lane: Lane,
     pub(super) pings: &'a Pings,
-    /// Whether the other node can join slices.
-    pub(super) has_slices: bool,
     pub(super) batch: Batch,
 }
 
@@ -142,10 +140,6 @@ impl<'a> Writer<'a> {
 
     /// Returns whether the queue is empty afterwards.
     fn encode(&mut self, allowance: Option<usize>) -> bool {
-        let allowance = allowance.map(|bytes| Allowance {
-            bytes,
-            has_slices: self.has_slices,
-        });
         let taken = self.queue().next_write(allowance, &mut self.batch.items);
         self.node.counters.messages_dropped.add(taken.dropped);
         self.batch.encode(self.node, taken.slice);

@@ -29,7 +29,7 @@ pub async fn acknowledge(
     let deadline = queue.node.env.monotonic() + LEADER_WAIT_MAX;
     let mut requests = Vec::new();
     for (partition, list) in by_partition {
-        for part in into_parts(queue, list, outcomes) {
+        for part in into_parts(list, outcomes) {
             let leader = queue.partition(partition, deadline);
             let asking =
                 leader.acknowledge(queue.name(), part.outcomes, part.reasons, part.details);
@@ -64,20 +64,14 @@ struct Part {
 }
 
 /// Splits the outcomes of a partition so that their texts fit into the requests.
-fn into_parts(
-    queue: &Queue<'_, op::Read>,
-    list: Vec<(usize, LeaseOutcome)>,
-    verdicts: &[Verdict],
-) -> Vec<Part> {
+fn into_parts(list: Vec<(usize, LeaseOutcome)>, verdicts: &[Verdict]) -> Vec<Part> {
     let has_texts = (verdicts.iter()).any(|it| it.reason.is_some() || it.detail.is_some());
     let mut parts = Vec::new();
     let mut part = Part::default();
     for (index, outcome) in list {
         let Verdict { reason, detail, .. } = &verdicts[index];
         let reason = reason.as_deref().map(|text| shorten(text).to_owned());
-        let detail = detail
-            .as_deref()
-            .filter(|text| queue.policy.keeps_endings && !text.is_empty());
+        let detail = detail.as_deref().filter(|text| !text.is_empty());
         let detail = detail.map(|text| abridge(text).into_owned());
         let texts = reason.iter().chain(&detail);
         let bytes = OUTCOME_BYTES

@@ -24,10 +24,9 @@ impl Matches {
         self
     }
 
-    /// Whether the window has the id, so that only jobs from outside of it remain to be searched. A leader below feature level 26 may
-    /// have stored copies without marking them.
-    pub(super) fn cover_window(&self, queue: &Queue<'_, impl Op>) -> bool {
-        queue.policy.keeps_endings && self.error.is_none() && !self.jobs.is_empty()
+    /// Whether the window has the id, so that only jobs from outside of it remain to be searched.
+    pub(super) fn cover_window(&self) -> bool {
+        self.error.is_none() && !self.jobs.is_empty()
     }
 
     pub(super) fn only(self) -> Result<JobId, QueueError> {

@@ -34,14 +34,16 @@ struct Rest {
 
 impl Rest {
     fn encode(&self) -> String {
-        let text = format!("{}.{}.{}", self.partition, self.end_offset, self.letters);
-        // Earlier versions know no fourth field.
-        match self.next_offset {
-            0 => text,
-            next => format!("{text}.{next}"),
-        }
+        let Self {
+            partition,
+            end_offset,
+            letters,
+            next_offset,
+        } = self;
+        format!("{partition}.{end_offset}.{letters}.{next_offset}")
     }
 
+    /// Version 0.5.0 leaves out the last field if it is 0.
     fn decode(text: &str) -> Option<Self> {
         let mut fields = text.splitn(4, '.');
         Some(Self {

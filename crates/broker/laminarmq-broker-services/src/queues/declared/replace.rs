@@ -20,7 +20,6 @@ use laminarmq_control::queues::{
 use laminarmq_kafka::batch::{BatchBuilder, Compression, Header, NewRecord, ProducerStamp, Record};
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::access::Op;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::dead_letter::is_carried;
 use laminarmq_types::queues::delay::{self, DUE_HEADER};
 use laminarmq_types::queues::ids::{self, ID_HEADER};
@@ -58,7 +57,7 @@ pub async fn replace_job(
     job: JobId,
     revision: Revision,
 ) -> Result<JobId, QueueError> {
-    check_allowed(context, name)?;
+    context.permit(op::Write, Topic(name))?;
     let queue = Queue::open(context, op::Read, name)?;
     if destination(&context.node.image(), &queue.topic).is_none() {
         return Err(invalid(
@@ -101,7 +100,7 @@ pub async fn replace_letter(
     letter: JobId,
     revision: Revision,
 ) -> Result<JobId, QueueError> {
-    check_allowed(context, name)?;
+    context.permit(op::Write, Topic(name))?;
     let image = context.node.image();
     let queue = Queue::<op::Write>::authorized(context.node, &image, name)?;
     let source = open_dead_letters(context, &queue.topic)?;
@@ -146,16 +145,6 @@ pub async fn replace_letter(
 
 fn invalid(reason: &str) -> QueueError {
     QueueError::Invalid(reason.to_owned())
-}
-
-fn check_allowed(context: RequestContext<'_>, name: &str) -> Result<(), QueueError> {
-    context.permit(op::Write, Topic(name))?;
-    if context.node.image().level().has(Feature::JobReplacements) {
-        return Ok(());
-    }
-    Err(invalid(
-        "jobs can be replaced once the upgrade of the cluster is finalized",
-    ))
 }
 
 fn check_replaceable(report: &JobReport) -> Result<(), QueueError> {

@@ -12,7 +12,6 @@ use laminarmq_control::queues::{
     RemovedIds,
 };
 use laminarmq_metadata::access::Op;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::replacement::producer_for_job;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -98,9 +97,6 @@ pub(super) async fn find_replacement(
     partition: i32,
     producer: i64,
 ) -> Result<Option<JobId>, QueueError> {
-    if !queue.node.image().level().has(Feature::JobReplacements) {
-        return Ok(None);
-    }
     let leader = queue.partition(partition, queue.node.env.monotonic() + LEADER_WAIT_MAX);
     let offset = leader.find_replacement(queue.name(), producer).await?;
     Ok(offset.map(|offset| JobId { partition, offset }))
@@ -115,7 +111,7 @@ async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueE
     {
         return Ok(*job);
     }
-    let unfinished = id_search::unfinished(queue, id, began, recent.cover_window(queue)).await;
+    let unfinished = id_search::unfinished(queue, id, began, recent.cover_window()).await;
     if unfinished.jobs.is_empty() {
         recent.join(unfinished).only()
     } else {
@@ -142,7 +138,7 @@ async fn cancel_all(
         search_error: None,
     };
     let recent = id_search::recent(queue, queue.partitions(), id).await?;
-    let skips_window = recent.cover_window(queue);
+    let skips_window = recent.cover_window();
     cancelling.cancel(queue, recent, &record_change).await;
     if action.removed_ids() == Some(RemovedIds::Free) {
         cancelling.all.id_kept_by = cancelling.finished;

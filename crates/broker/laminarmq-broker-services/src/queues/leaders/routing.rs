@@ -138,13 +138,12 @@ impl SharePartition<'_> {
         details: Vec<Option<String>>,
     ) -> Result<Vec<Result<(), RefusedOutcome>>, LeaderError> {
         let count = acknowledgements.len();
-        let action = if details.iter().any(Option::is_some) {
-            PartitionAction::ReportDetails(acknowledgements, reasons, details)
-        } else if reasons.iter().any(Option::is_some) {
-            PartitionAction::Report(acknowledgements, reasons)
-        } else {
-            PartitionAction::Acknowledge(acknowledgements)
-        };
+        let [reasons, details] = [reasons, details].map(|mut texts| {
+            // Most outcomes have no text, and each null would take five bytes.
+            while texts.pop_if(|text| text.is_none()).is_some() {}
+            texts
+        });
+        let action = PartitionAction::ReportDetails(acknowledgements, reasons, details);
         match self.ask(group, action).await? {
             ShareAnswer::Acknowledged(results) if results.len() == count => Ok(results),
             _ => Err(LeaderError::Unconfirmed),

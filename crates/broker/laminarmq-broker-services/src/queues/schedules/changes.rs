@@ -18,7 +18,6 @@ use laminarmq_metadata::topics::settings::SchemaValidation;
 use laminarmq_metadata::{Applied, Command, TopicImage};
 use laminarmq_types::ShardError;
 use laminarmq_types::backup::BackupCommand;
-use laminarmq_types::features::Feature;
 use laminarmq_types::queues::schedules::{PARTITION, Pause, Schedule, ScheduleSpec, check_name};
 use std::fmt::Display;
 use std::sync::Arc;
@@ -70,7 +69,6 @@ pub(crate) fn validate(
     spec: ScheduleSpec,
 ) -> Result<ScheduleSpec, QueueError> {
     context.permit(op::Write, Topic(queue))?;
-    check_level(context.node)?;
     check_name(name).map_err(invalid)?;
     let now_ms = context.node.time.for_queues().wall_ms;
     let spec = spec.checked(now_ms).map_err(invalid)?;
@@ -85,11 +83,6 @@ pub(crate) fn validate(
         .schedules()
         .check_room_for(present.map(Arc::as_ref), &spec);
     room.map_err(invalid).map(|()| spec)
-}
-
-fn check_level(node: &NodeContext) -> Result<(), QueueError> {
-    let is_known = node.image().level().has(Feature::Schedules);
-    (is_known.then_some(())).ok_or_else(|| invalid(ScheduleRejection::Level))
 }
 
 fn check_changeable(queue: &TopicImage) -> Result<(), QueueError> {
@@ -278,7 +271,6 @@ pub(crate) async fn commit(
     node: &NodeContext,
     command: ScheduleCommand,
 ) -> Result<bool, QueueError> {
-    check_level(node)?;
     let proposing = node.controller.propose(Command::Schedule(command));
     let applied = timeout(PROPOSE_WAIT_MAX, proposing).await;
     match applied.unwrap_or(Err(ShardError::Unconfirmed)) {

@@ -14,7 +14,6 @@ use laminarmq_broker_node::cluster::control::{ControlError, Request};
 use laminarmq_control::usage::{ReadPositions, UsageRequest};
 use laminarmq_coordinator::groups::{GroupError, GroupLag};
 use laminarmq_metadata::Image;
-use laminarmq_types::features::Feature;
 use laminarmq_types::topic_names::GROUPS_TOPIC;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,9 +68,6 @@ async fn of_cluster(node: &NodeContext) -> Option<UnreadFrom> {
 async fn ask(node: &NodeContext, coordinator: i32) -> Option<ReadPositions> {
     if coordinator == node.node_id {
         return of_node(node).await.ok();
-    }
-    if !node.image().level().has(Feature::ReadPositions) {
-        return None;
     }
     let request = Request::Usage(UsageRequest::ReadPositions).encode();
     let context = RequestContext::new(node, &Caller::RELAYED_BROKER);

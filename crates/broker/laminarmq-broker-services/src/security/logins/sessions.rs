@@ -3,15 +3,14 @@
 //! A session has the token, or the key that SCRAM derives from the password. Both are verified for
 //! each request, so a session ends with them, and the cluster's stored secrets cannot forge one.
 //!
-//! A logout is stored in the metadata. A session that began before the feature level allowed that may have been ended without a
-//! trace, so a node accepts it only if the node has been running since.
+//! A logout is stored in the metadata. A session that began below feature level 26 may have been ended without a trace, so it
+//! counts as ended.
 
 use std::net::IpAddr;
 
 use laminarmq_metadata::{Logout, SecurityCommand};
 use laminarmq_security::sasl::scram::Hash;
 use laminarmq_security::{Seal, Secret};
-use laminarmq_types::features::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Failure, Identity, Validity};
@@ -26,8 +25,7 @@ const LIFETIME_MS: i64 = 12 * 3_600_000;
 struct Session {
     expires_ms: i64,
     proof: Proof,
-    /// Whether the cluster stored logouts when the session began.
-    #[serde(default)]
+    /// Whether the cluster stored logouts when the session began. Without it, version 0.5.0 ends the session at a restart.
     has_stored_logouts: bool,
 }
 
@@ -37,7 +35,6 @@ enum Proof {
         user: String,
         key: Vec<u8>,
         /// The number of the account. A user of the settings who is created again has the same key, but another number.
-        #[serde(default)]
         account: Option<u64>,
     },
     Token(String),
@@ -52,15 +49,11 @@ fn seal(node: &NodeContext) -> Seal {
     )
 }
 
-pub fn stores_logouts(node: &NodeContext) -> bool {
-    node.image().level().has(Feature::StoredLogouts)
-}
-
 fn close(node: &NodeContext, proof: Proof) -> String {
     let session = Session {
         expires_ms: node.env.now_ms() + LIFETIME_MS,
         proof,
-        has_stored_logouts: stores_logouts(node),
+        has_stored_logouts: true,
     };
     seal(node).close(serde_json::to_vec(&session).expect("plain fields"))
 }
@@ -124,9 +117,7 @@ pub async fn store_end(context: RequestContext<'_>, expires_ms: i64) -> Result<(
 impl Session {
     fn has_ended(&self, node: &NodeContext, user: &str) -> bool {
         let logins = &node.security.logins;
-        let began_ms = self.expires_ms.saturating_sub(LIFETIME_MS);
-        let may_have_ended = !self.has_stored_logouts && began_ms < logins.started_ms;
-        may_have_ended
+        !self.has_stored_logouts
             || self.expires_ms <= node.env.now_ms()
             || node
                 .image()

@@ -18,8 +18,6 @@ pub struct Logins {
     pub(super) failures: Failures,
     /// The logouts that this process has received. They apply at once, also if the metadata cannot store them.
     logouts: Mutex<Logouts>,
-    /// The time from which `logouts` were collected, in milliseconds since the epoch.
-    pub(super) started_ms: i64,
     /// The credentials of the users in this node's settings. They are set before the first client is served.
     pub(super) configured: OnceLock<BTreeMap<String, Credentials>>,
     /// Used until the cluster has a decoy key.
@@ -29,7 +27,7 @@ pub struct Logins {
 }
 
 impl Logins {
-    pub fn new(config: &SecurityConfig, now_ms: i64) -> Result<Self, String> {
+    pub fn new(config: &SecurityConfig) -> Result<Self, String> {
         Ok(Self {
             passwords: Passwords::new(),
             tokens: config
@@ -39,7 +37,6 @@ impl Logins {
                 .transpose()?,
             failures: Failures::new(config.failed_logins_per_minute),
             logouts: Mutex::default(),
-            started_ms: now_ms,
             configured: OnceLock::new(),
             decoy_key: random(),
             users_changed: watch::Sender::new(()),

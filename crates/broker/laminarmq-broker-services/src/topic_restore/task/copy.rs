@@ -83,10 +83,9 @@ pub(super) async fn partitions(
             };
             (copy.target.skip_to(copy.end, copy.source.bookmark())).await?;
             copy.target.flush(copy.source.bookmark()).await?;
-            let level = node.image().level();
-            ledgers::restore(archive, group, old, topic, &copy.target, level).await?;
+            ledgers::restore(archive, group, old, topic, &copy.target).await?;
             ledgers::restore_ids(&ids, &copy.target).await?;
-            schedules::restore_positions(&positions, &copy.target, level).await?;
+            schedules::restore_positions(&positions, &copy.target).await?;
             copy.finish().await?;
             mark_copied(copy.number);
         }

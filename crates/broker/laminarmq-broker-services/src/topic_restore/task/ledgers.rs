@@ -8,7 +8,6 @@ use laminarmq_replica::import::ImportStep;
 use laminarmq_replica::queues::{Amendment, Change, DueJob, Endings, JobIds, Ledger, Update};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,7 +20,6 @@ pub(super) async fn restore(
     mut ledgers: Ledgers,
     topic: &TopicImage,
     target: &Target<'_>,
-    level: FeatureLevel,
 ) -> Result<(), RestoreError> {
     if topic.settings.queue.is_declared {
         let name = topic.topic.name.as_str();
@@ -42,8 +40,7 @@ pub(super) async fn restore(
                 .iter()
                 .map(|(offset, note)| (*offset, Some(note.copied())))
                 .collect(),
-            endings: (Endings::NONE.changes_to(&ledger.endings))
-                .filter(|_| level.has(Feature::JobEndings)),
+            endings: Endings::NONE.changes_to(&ledger.endings),
             ..Amendment::default()
         };
         update(target, group, Change::Start(ledger.cursor)).await?;

@@ -10,7 +10,6 @@ use laminarmq_metadata::TopicImage;
 use laminarmq_replica::import::ImportStep;
 use laminarmq_replica::queues::{Change, Positions, Update};
 use laminarmq_types::ShardError;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use laminarmq_types::queues::schedules::PARTITION;
 use std::sync::Arc;
 
@@ -38,9 +37,8 @@ pub(super) async fn restore(
 pub(super) async fn restore_positions(
     positions: &Positions,
     target: &Target<'_>,
-    level: FeatureLevel,
 ) -> Result<(), ShardError> {
-    if positions.is_empty() || !level.has(Feature::Schedules) {
+    if positions.is_empty() {
         return Ok(());
     }
     let moves = positions

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const PARTITION_BYTES: u64 = 100;
+/// The last level whose topics have no origin.
+const WITHOUT_ORIGINS: FeatureLevel = FeatureLevel(25);
 
 struct Cluster {
     state: MetadataState,
@@ -24,7 +26,11 @@ fn node(number: u32) -> NodeId {
 }
 
 impl Cluster {
-    fn new(nodes: u32, level: FeatureLevel) -> Self {
+    fn new(nodes: u32) -> Self {
+        Self::at(nodes, FeatureLevel::SUPPORTED)
+    }
+
+    fn at(nodes: u32, level: FeatureLevel) -> Self {
         let mut cluster = Self {
             state: MetadataState::new(),
             conditions: BTreeMap::new(),
@@ -78,7 +84,10 @@ impl Cluster {
             ..NewTopic::default()
         };
         let id = Uuid([u8::try_from(self.state.partitions()).unwrap() + 1; 16]);
-        let planned = plan_create(&self.state, &policy, requested, 0, id).unwrap();
+        let mut planned = plan_create(&self.state, &policy, requested, 0, id).unwrap();
+        if self.state.level() <= WITHOUT_ORIGINS {
+            ReplicationOrigin::remove_from(&mut planned.command.settings);
+        }
         self.apply(Command::CreateTopic(planned.command));
     }
 
@@ -88,7 +97,6 @@ impl Cluster {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
         let letters = self.state.topic("dlq.q").zip(self.state.topic("q"));
         ClusterView {
-            level: self.state.level(),
             registry: self.state.registry(),
             conditions: self.conditions.clone(),
             sizes: (partitions.map(|partition| (partition.group, PARTITION_BYTES))).collect(),
@@ -153,7 +161,7 @@ impl Cluster {
 
 #[test]
 fn topics_of_a_single_node_grow_once_there_are_three_nodes() {
-    let mut cluster = Cluster::new(1, FeatureLevel(25));
+    let mut cluster = Cluster::at(1, WITHOUT_ORIGINS);
     cluster.create("earlier", Some(1));
     cluster.finalize();
     cluster.create("later", Some(1));
@@ -167,8 +175,18 @@ fn topics_of_a_single_node_grow_once_there_are_three_nodes() {
 }
 
 #[test]
+fn stored_join_of_an_earlier_level_records_no_origin() {
+    let mut cluster = Cluster::at(1, WITHOUT_ORIGINS);
+    cluster.create("t", Some(1));
+    cluster.join(2);
+    cluster.finalize();
+    cluster.join(3);
+    assert_eq!(cluster.settle(), [1, 1]);
+}
+
+#[test]
 fn chosen_factors_stay_and_unrecorded_ones_get_a_reminder() {
-    let mut cluster = Cluster::new(2, FeatureLevel(25));
+    let mut cluster = Cluster::at(2, WITHOUT_ORIGINS);
     cluster.create("a-older", Some(1));
     cluster.create("a-pair", None);
     cluster.finalize();
@@ -183,7 +201,7 @@ fn chosen_factors_stay_and_unrecorded_ones_get_a_reminder() {
 
 #[test]
 fn replacing_the_configs_keeps_the_origin() {
-    let mut cluster = Cluster::new(2, FeatureLevel::SUPPORTED);
+    let mut cluster = Cluster::new(2);
     cluster.create("t", None);
     cluster.apply(Command::AlterTopic {
         topic_id: cluster.state.topic("t").unwrap().id,
@@ -195,7 +213,7 @@ fn replacing_the_configs_keeps_the_origin() {
 
 #[test]
 fn partitions_grow_as_far_as_there_is_space() {
-    let mut cluster = Cluster::new(1, FeatureLevel::SUPPORTED);
+    let mut cluster = Cluster::new(1);
     cluster.create("t", None);
     cluster.join(2);
     cluster.join(3);
@@ -220,7 +238,7 @@ fn partitions_grow_as_far_as_there_is_space() {
 
 #[test]
 fn only_a_confirmed_removal_lowers_unchosen_factors() {
-    let mut cluster = Cluster::new(3, FeatureLevel::SUPPORTED);
+    let mut cluster = Cluster::new(3);
     cluster.create("t", None);
     let unconfirmed = Command::Nodes(NodeCommand::SetState(node(3), NodeState::Leaving));
     assert!(matches!(cluster.apply(unconfirmed), Applied::Rejected(_)));
@@ -255,7 +273,7 @@ fn only_a_confirmed_removal_lowers_unchosen_factors() {
 
 #[test]
 fn removals_keep_min_insync_replicas() {
-    let mut cluster = Cluster::new(3, FeatureLevel::SUPPORTED);
+    let mut cluster = Cluster::new(3);
     cluster.create("t", None);
     let confirmed = Command::Nodes(cluster.removal(3).unwrap());
     cluster.min_in_sync = 3;
@@ -272,14 +290,9 @@ fn removals_keep_min_insync_replicas() {
 #[test]
 fn dead_letters_follow_their_queue() {
     for (of_queue, expected) in [(1, [1; 4]), (3, [3; 4])] {
-        let mut cluster = Cluster::new(3, FeatureLevel(25));
+        let mut cluster = Cluster::at(3, WITHOUT_ORIGINS);
         cluster.create("dlq.q", Some(1));
         cluster.create("q", Some(of_queue));
-        assert_eq!(
-            cluster.settle()[..2],
-            [1, 1],
-            "the upgrade is not finalized"
-        );
         cluster.finalize();
         assert_eq!(cluster.settle(), expected);
     }

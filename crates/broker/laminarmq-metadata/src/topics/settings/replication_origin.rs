@@ -1,9 +1,8 @@
 //! Records who decides the replication factor of a topic.
 //!
-//! The origin is a hidden config. A topic from before [`Feature::FollowedDefaults`] has none, and neither has an internal topic.
+//! The origin is a hidden config. A topic from before feature level 26 has none, and neither has an internal topic.
 
 use crate::{Command, Topic};
-use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
 /// The name of the hidden config.
@@ -35,11 +34,9 @@ impl ReplicationOrigin {
         }
     }
 
-    /// Stores this origin in the configs of a topic, if the level allows it.
-    pub(crate) fn store(self, pairs: &mut BTreeMap<String, String>, level: FeatureLevel) {
-        if level.has(Feature::FollowedDefaults) {
-            pairs.insert(REPLICATION_ORIGIN.to_owned(), self.as_str().to_owned());
-        }
+    /// Stores this origin in the configs of a topic.
+    pub(crate) fn store(self, pairs: &mut BTreeMap<String, String>) {
+        pairs.insert(REPLICATION_ORIGIN.to_owned(), self.as_str().to_owned());
     }
 
     /// Removes the origin from configs that are copied to a new topic.
@@ -48,12 +45,12 @@ impl ReplicationOrigin {
     }
 
     /// Returns the command that gives a topic this origin. `None`: the topic has it already, or cannot have one.
-    pub fn command(self, topic: &Topic, level: FeatureLevel) -> Option<Command> {
-        let mut settings = BTreeMap::new();
-        self.store(&mut settings, level);
-        if settings.is_empty() || topic.is_internal() || Self::of(topic) == Some(self) {
+    pub fn command(self, topic: &Topic) -> Option<Command> {
+        if topic.is_internal() || Self::of(topic) == Some(self) {
             return None;
         }
+        let mut settings = BTreeMap::new();
+        self.store(&mut settings);
         let mut expected = topic.settings.clone();
         expected.retain(|name, _| name == REPLICATION_ORIGIN);
         Some(Command::SwapTopicConfigs {

@@ -1,10 +1,9 @@
 //! Records whether a topic took its `retention.ms` from a default, or a client chose it.
 //!
-//! The origin is a hidden config. A topic from before [`Feature::FollowedDefaults`] has none.
+//! The origin is a hidden config. A topic from before feature level 26 has none.
 
 use super::table::RETENTION_MS;
 use super::types::TopicDefaults;
-use laminarmq_types::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
 /// The name of the hidden config.
@@ -69,15 +68,10 @@ impl RetentionOrigin {
         }
     }
 
-    /// Stores `origin` in the configs of a topic, if they have a retention and the level allows it.
-    pub(crate) fn store(
-        origin: Option<Self>,
-        pairs: &mut BTreeMap<String, String>,
-        level: FeatureLevel,
-    ) {
+    /// Stores `origin` in the configs of a topic, if they have a retention.
+    pub(crate) fn store(origin: Option<Self>, pairs: &mut BTreeMap<String, String>) {
         pairs.remove(RETENTION_ORIGIN);
         if let Some(origin) = origin
-            && level.has(Feature::FollowedDefaults)
             && pairs.contains_key(RETENTION_MS)
         {
             pairs.insert(RETENTION_ORIGIN.to_owned(), origin.as_str().to_owned());

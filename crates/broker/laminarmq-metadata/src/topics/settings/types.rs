@@ -113,10 +113,6 @@ pub enum SettingError {
     )]
     TooLong { name: String },
     #[error(
-        "{0} needs the upgrade of the cluster to be finalized; run `laminarmq cluster finalize-upgrade`"
-    )]
-    NotFinalized(&'static str),
-    #[error(
         "a rate needs a queue of one partition, because the leaders of partitions do not coordinate, and this one has {0}; use a queue that is created with `-p 1`"
     )]
     RateOfPartitions(usize),

@@ -11,10 +11,7 @@ const LIMITS: QueueLimits = QueueLimits {
     write_bytes: 500,
     keeps_order_of_calls: true,
 };
-const SLICES: Option<Allowance> = Some(Allowance {
-    bytes: 100,
-    has_slices: true,
-});
+const SLICES: Option<usize> = Some(100);
 
 fn message(group: u64, body: PeerBody) -> Item<Vec<u8>> {
     Item::Message(Envelope {
@@ -72,7 +69,7 @@ fn name(item: &Item<Vec<u8>>) -> String {
 }
 
 /// The items that one write has or begins, and whether it has anything.
-fn write(queue: &mut Queue, allowance: Option<Allowance>) -> (Vec<String>, bool) {
+fn write(queue: &mut Queue, allowance: Option<usize>) -> (Vec<String>, bool) {
     let mut items = Vec::new();
     let slice = queue.next_write(allowance, &mut items);
     let has_any = slice.is_some() || !items.is_empty();
@@ -195,16 +192,4 @@ fn queue_is_limited_but_takes_any_single_item() {
     assert_eq!(queue.push(Item::Alive), Err(Full));
     assert_eq!(write(&mut queue, SLICES).0.len(), LIMITS.write_len);
     assert_eq!(queue.clear(), 90);
-}
-
-#[test]
-fn receiver_without_slices_gets_one_large_item_in_a_write() {
-    let allowance = Some(Allowance {
-        bytes: 100,
-        has_slices: false,
-    });
-    let mut queue = queue_of(LIMITS, [append(1, 1, 1000), append(1, 2, 1000)]);
-    let mut items = Vec::new();
-    assert!(queue.next_write(allowance, &mut items).is_none());
-    assert_eq!(items.len(), 1);
 }

@@ -186,7 +186,7 @@ impl Dispatcher {
 
     /// Once a ledger has endings, it gets all further ones, whatever a node with older metadata takes for the policy.
     fn keep_endings(&mut self) {
-        if self.policy.keeps_endings && !self.endings.all().are_kept() {
+        if self.policy.is_queue() && !self.endings.all().are_kept() {
             // Unread jobs may have been cancelled already.
             let noted = self.notes.all().last_key_value();
             let noted_end = noted.map_or_default(|(offset, _)| offset.next());

@@ -123,7 +123,7 @@ impl Dispatcher {
     fn note_failure(&mut self, offset: Offset, acknowledgement: &Acknowledgement) {
         self.note_reason(offset, acknowledgement.reason.as_deref());
         if let Some(detail) = &acknowledgement.detail
-            && self.policy.keeps_endings
+            && self.policy.is_queue()
             && self.jobs.failed().contains(&offset)
         {
             self.details.push((offset, abridge(detail).into()));
@@ -156,7 +156,7 @@ impl Dispatcher {
 
     /// Starts the leases of the previous leader again, because their workers may have had no leader to report to.
     pub(super) fn grant_grace(&mut self) {
-        if !self.policy.takes_late_outcomes {
+        if !self.policy.is_queue() {
             return;
         }
         for offset in Vec::from_iter(self.jobs.held()) {
@@ -203,7 +203,7 @@ impl Dispatcher {
 
     /// Ends a hold whose time is over. The job is ready at once, unless that was its last delivery.
     pub(super) fn lapse(&mut self, offset: Offset, holder: Holder) {
-        let takes_outcome = self.policy.takes_late_outcomes && !self.is_exhausted(offset);
+        let takes_outcome = self.policy.is_queue() && !self.is_exhausted(offset);
         self.expire(offset, Some(Duration::ZERO));
         if takes_outcome {
             self.set_stage(offset, Stage::Lapsed(holder));

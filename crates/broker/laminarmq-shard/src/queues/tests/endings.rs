@@ -3,7 +3,7 @@
 use super::*;
 use crate::queues::{Standing, letter_batches};
 use laminarmq_replica::queues::Fate;
-use laminarmq_types::queues::JobAction;
+use laminarmq_types::queues::{JobAction, Kind};
 
 impl Queue {
     fn standing(&mut self, offset: u64) -> Standing {
@@ -52,9 +52,10 @@ fn next_leader_knows_how_jobs_have_ended() {
 
 #[test]
 fn job_that_has_ended_before_the_upgrade_or_in_a_purged_timetable_is_not_taken_for_accepted() {
+    // The ledger of a plain group has no endings, as that of a queue below feature level 26.
     let mut queue = Queue::with(
         Policy {
-            keeps_endings: false,
+            kind: Kind::Plain,
             ..Policy::QUEUE
         },
         3,

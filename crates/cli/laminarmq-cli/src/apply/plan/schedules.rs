@@ -3,21 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_admin::Admin;
 use laminarmq_admin::queues::schedules::ALL_JOBS_BYTES_MAX;
-use laminarmq_admin::{Admin, Feature};
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::queues::schedules::{
     SCHEDULES_MAX, ScheduleAction, ScheduleDescription, ScheduleSpec,
 };
 use laminarmq_text::failure::Failure;
 
-use super::{Action, Detail, Options, Plan, Stage, Step, Verb, reason};
+use super::{Action, Detail, Options, Plan, Stage, Step, Verb};
 use crate::apply::file::Declared;
 use crate::apply::file::schedules::{DeclaredSchedule, inexpressible_header};
 use crate::apply::state::State;
 use crate::queues::schedules::bulk::{self, ScheduleRequest};
-use crate::queues::schedules::{ABILITY, spec};
-use crate::queues::upgrade;
+use crate::queues::schedules::spec;
 use crate::values::quantity;
 
 pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared, options: Options) {
@@ -25,12 +24,6 @@ pub(super) fn compare(plan: &mut Plan, state: &State, declared: &Declared, optio
     for (queue, topic) in &declared.topics {
         // Kafka has a conflict for the queue itself.
         if topic.queue.is_none() || !state.has_control {
-            continue;
-        }
-        if !state.takes_schedules && !topic.schedules.is_empty() {
-            let why = reason(upgrade::missing(Feature::Schedules, ABILITY));
-            let place = &topic.place;
-            (plan.conflicts).push(format!("{place}: queue `{queue}`: {why}"));
             continue;
         }
         let present = state.schedules.get(queue).unwrap_or(&none);

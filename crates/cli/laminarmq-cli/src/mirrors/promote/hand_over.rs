@@ -18,7 +18,7 @@ use crate::mirrors::context::Mirror;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::{HAND_OVER_WAIT, QUERIES_AT_ONCE};
 use crate::mirrors::nodes::patiently;
-use crate::mirrors::schedules::{self, Key, OLD_TARGET, Schedules, names_of};
+use crate::mirrors::schedules::{self, Key, Schedules, names_of};
 
 const RESUME: &str =
     "if you abandon the promotion, run `laminarmq queue schedule resume QUEUE NAME` there";
@@ -50,14 +50,8 @@ impl HandOver {
         running.map(|key| &key.queue).collect()
     }
 
-    /// Fails unless the target can take the schedules, and the user may stop them. It changes nothing.
+    /// Fails unless the user may stop the schedules. It changes nothing.
     pub(super) async fn check(&self, mirror: &Mirror) -> Result<(), Failure> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        if !patiently(async || schedules::are_supported(&mirror.target).await).await? {
-            return Err(Failure::failed(OLD_TARGET));
-        }
         let running = self.with_pause(None).into_iter();
         let one_per_queue = BTreeMap::from_iter(running.map(|key| (&key.queue, key)));
         for (queue, key) in one_per_queue {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use laminarmq_admin::queues;
-use laminarmq_control::messages::SCHEDULES_LEVEL;
 use laminarmq_control::queues::schedules::ScheduleDescription;
 
 use crate::mirrors::hold::Hold;
@@ -32,21 +31,12 @@ pub(in crate::mirrors) fn names_of<'a>(keys: impl IntoIterator<Item = &'a Key>) 
     format!("the schedule{plural} {}", named(&names, ", "))
 }
 
-/// Kafka has no schedules, and neither has a cluster whose feature level is too low.
-pub(in crate::mirrors) async fn are_supported(nodes: &Nodes) -> Result<bool, Hold> {
-    if !nodes.is_laminarmq {
-        return Ok(false);
-    }
-    let levels = nodes.client.feature_levels().await?;
-    Ok(levels.is_some_and(|levels| levels.finalized >= SCHEDULES_LEVEL))
-}
-
-/// Those of the selected queues. `None`: they are not [supported](are_supported).
+/// Those of the selected queues. `None`: the cluster is one of Kafka.
 pub(in crate::mirrors) async fn list(
     nodes: &Nodes,
     is_selected: impl Fn(&str) -> bool,
 ) -> Result<Option<Schedules>, Hold> {
-    if !are_supported(nodes).await? {
+    if !nodes.is_laminarmq {
         return Ok(None);
     }
     let listed = queues::schedules::list(&nodes.client, None).await;

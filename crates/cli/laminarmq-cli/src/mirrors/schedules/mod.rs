@@ -22,12 +22,9 @@ use super::hold::Hold;
 use super::lanes::topics_by_name;
 use super::limits::QUERIES_AT_ONCE;
 use super::partition::MirroredTopic;
-pub(super) use listing::{Key, Schedules, are_supported, list, names_of};
+pub(super) use listing::{Key, Schedules, list, names_of};
 use plan::Plan;
 pub(super) use plan::{Pass, copy_of};
-
-pub(super) const OLD_TARGET: &str = "the source has schedules, and the feature level of the destination is too low for them; \
-    upgrade its nodes, and run `laminarmq cluster finalize-upgrade` there";
 
 /// The mirrored queues, by name.
 type Queues = BTreeMap<String, Rc<MirroredTopic>>;
@@ -43,10 +40,7 @@ pub(super) async fn follow(mirror: &Mirror, pass: Pass) -> Result<Vec<Remark>, H
     let Some(wanted) = list(&mirror.source, is_mirrored).await? else {
         return Ok(Vec::new());
     };
-    let Some(present) = list(&mirror.target, is_mirrored).await? else {
-        let problem = (!wanted.is_empty()).then(|| Remark::problem(OLD_TARGET.to_owned()));
-        return Ok(Vec::from_iter(problem));
-    };
+    let present = list(&mirror.target, is_mirrored).await?.unwrap_or_default();
     let plan = Plan::of(&wanted, &present, pass, clock::wall_ms());
     let mut remarks = Vec::from_iter(remark_on_hidden(&plan.hidden));
     if mirror.role == Role::Promoter {

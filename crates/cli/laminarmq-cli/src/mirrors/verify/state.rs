@@ -335,7 +335,7 @@ impl Comparison<'_> {
     }
 
     async fn add_schedules(&self, sample: &mut Sample) -> Result<(), Hold> {
-        if self.scope.queues.is_empty() || !schedules::are_supported(self.clusters[0]).await? {
+        if self.scope.queues.is_empty() || !self.clusters[0].is_laminarmq {
             return Ok(());
         }
         let is_mirrored = |queue: &str| self.scope.queues.contains(queue);
@@ -373,7 +373,7 @@ fn summary_of_schedule(schedule: &Schedule) -> String {
 }
 
 /// The digest also covers which jobs are cancelled or delayed, and until when. It leaves out how finished jobs have ended, which a
-/// target of an earlier feature level has dropped.
+/// target that was below feature level 26 lacks.
 fn summary_of(ledger: &LedgerState) -> String {
     let mut digest = DefaultHasher::new();
     (

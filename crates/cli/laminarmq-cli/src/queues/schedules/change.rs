@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::bulk::{self, ScheduleRequest};
 use super::spec::SpecArgs;
-use super::{connect, parse_name, view};
+use super::{parse_name, view};
 use crate::queues::target::Queue;
 use crate::{BrokerArgs, JsonArgs, names};
 
@@ -96,7 +96,7 @@ pub(crate) struct DeleteArgs {
 pub(super) async fn set(args: &SetArgs) -> Result<(), Failure> {
     let spec = args.spec.spec().map_err(Failure::usage)?;
     let target = &args.target;
-    let queue = connect(&target.brokers, &target.queue).await?;
+    let queue = Queue::connect(&target.brokers, &target.queue).await?;
     let change = ask(&queue, &target.name, ScheduleAction::Set(Box::new(spec))).await?;
     print_change(&change, "set", "is unchanged", target.json)?;
     if let Some(pause) = change.description.schedule.pause
@@ -116,13 +116,13 @@ pub(super) async fn set(args: &SetArgs) -> Result<(), Failure> {
 }
 
 pub(super) async fn pause(target: &ScheduleTarget) -> Result<(), Failure> {
-    let queue = connect(&target.brokers, &target.queue).await?;
+    let queue = Queue::connect(&target.brokers, &target.queue).await?;
     let change = ask(&queue, &target.name, ScheduleAction::Pause).await?;
     print_change(&change, "paused", "is paused already", target.json)
 }
 
 pub(super) async fn resume(args: &ResumeArgs) -> Result<(), Failure> {
-    let queue = connect(&args.brokers, &args.queue).await?;
+    let queue = Queue::connect(&args.brokers, &args.queue).await?;
     let Some(name) = &args.name else {
         return resume_all(&queue, args.json).await;
     };
@@ -164,7 +164,7 @@ async fn resume_all(queue: &Queue, json: JsonArgs) -> Result<(), Failure> {
 }
 
 pub(super) async fn run_now(target: &ScheduleTarget) -> Result<(), Failure> {
-    let queue = connect(&target.brokers, &target.queue).await?;
+    let queue = Queue::connect(&target.brokers, &target.queue).await?;
     let name = &target.name;
     let request = QueueAction::Schedule(name.clone(), ScheduleAction::Run);
     let job: JobId = explain(&queue, queue.change(request).await).await?;
@@ -179,7 +179,7 @@ pub(super) async fn run_now(target: &ScheduleTarget) -> Result<(), Failure> {
 
 pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     let target = &args.target;
-    let queue = connect(&target.brokers, &target.queue).await?;
+    let queue = Queue::connect(&target.brokers, &target.queue).await?;
     let name = &target.name;
     let request = QueueAction::Schedule(name.clone(), ScheduleAction::Delete);
     let is_deleted = match queue.change(request).await {

@@ -9,9 +9,10 @@ use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 
-use super::{connect, require_schedules, view};
+use super::view;
 use crate::gaps::Gaps;
 use crate::queues::client::QueueClient;
+use crate::queues::target::Queue;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -55,12 +56,11 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
 
 async fn read(args: &ListArgs) -> Result<Vec<ScheduleDescription>, Failure> {
     if let Some(name) = &args.queue {
-        let queue = connect(&args.brokers, name).await?;
+        let queue = Queue::connect(&args.brokers, name).await?;
         let listed = schedules::list(&queue.client.cluster, Some(name)).await;
         return queue.explain(listed).await;
     }
     let client = QueueClient::new(args.brokers.connect().await?).await?;
-    require_schedules(&client.cluster).await?;
     let listed = schedules::list(&client.cluster, None).await;
     listed.map_err(|error| Failure::failed(format_args!("cannot list the schedules: {error}")))
 }

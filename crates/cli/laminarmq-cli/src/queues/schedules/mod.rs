@@ -7,17 +7,10 @@ pub(crate) mod spec;
 mod view;
 
 use clap::Subcommand;
-use laminarmq_admin::{Admin, Feature};
 use laminarmq_control::queues::schedules::{InvalidSchedule, check_name};
 use laminarmq_text::failure::Failure;
 
-use super::target::Queue;
-use super::upgrade;
-use crate::BrokerArgs;
 use crate::values::typed;
-
-/// Completes "the cluster cannot".
-pub(crate) const ABILITY: &str = "have schedules";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleCommand {
@@ -67,14 +60,4 @@ pub(super) async fn run(command: &ScheduleCommand) -> Result<(), Failure> {
 fn parse_name(text: &str) -> Result<String, InvalidSchedule> {
     let name = typed::clean(text);
     check_name(name).map(|()| name.to_owned())
-}
-
-async fn connect(brokers: &BrokerArgs, name: &str) -> Result<Queue, Failure> {
-    let queue = Queue::connect(brokers, name).await?;
-    require_schedules(&queue.client.cluster).await?;
-    Ok(queue)
-}
-
-async fn require_schedules(admin: &Admin) -> Result<(), Failure> {
-    upgrade::require(admin, Feature::Schedules, ABILITY).await
 }

@@ -1,11 +1,8 @@
 //! The queues of a worker, and its requests for their jobs.
-//!
-//! One queue gets the requests that the nodes of 0.4.0 know too.
 
 use std::sync::Arc;
 
 use clap::Args;
-use laminarmq_control::messages::PRIORITIES_LEVEL;
 use laminarmq_control::queues::{
     InvalidPriorities, Priorities, QueueAction, QueueDescription, QueueError, QueueRequest,
     Received, ReceivedFrom,
@@ -46,21 +43,11 @@ impl Targets {
     pub(super) async fn connect(&self) -> Result<Queues, Failure> {
         let all = Queue::connect(&self.brokers, &self.label()).await?;
         let names = self.priorities.names();
-        let queues = Queues {
+        Ok(Queues {
             each: names.map(|name| Arc::new(all.sibling(name))).collect(),
             priorities: self.priorities.clone(),
             all,
-        };
-        if queues.are_several() {
-            let levels = queues.all.client.cluster.feature_levels().await?;
-            if levels.is_some_and(|levels| levels.supported < PRIORITIES_LEVEL) {
-                return Err(Failure::failed(
-                    "the broker is too old for a worker with several queues",
-                )
-                .hint("upgrade the cluster, or start a worker for each queue"));
-            }
-        }
-        Ok(queues)
+        })
     }
 }
 

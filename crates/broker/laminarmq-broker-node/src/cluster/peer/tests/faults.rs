@@ -3,6 +3,7 @@
 use super::super::addresses::Dialer;
 use super::super::handshake::{HandshakeError, Reason};
 use super::super::outgoing::{LinkError, Outgoing};
+use super::super::runs_older_program;
 use super::*;
 use crate::limits::{PEER_CONNECT_WAIT_MAX, PEER_HELLO_WAIT_MAX};
 use tokio::time::Instant;
@@ -124,6 +125,20 @@ fn old_program_is_rejected_permanently_only_if_the_cluster_is_known_to_be_newer(
     }
 }
 
+/// It passes the handshake, and yet its data may be below its highest level.
+#[tokio::test]
+async fn previous_release_counts_as_an_older_program() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = local(listener.local_addr().unwrap().port());
+    let meta = serde_json::json!({ "version": 1, "cluster_id": CLUSTER, "node_id": 1 });
+    let meta = serde_json::from_value(meta).unwrap();
+    let env = Env::system();
+    let trust = Arc::new(Trust::plain(env.clone()));
+    let asking = runs_older_program(&meta, &trust, &env, (id(2), &address));
+    let (is_older, _raw) = tokio::join!(asking, Raw::accept(&listener, 2));
+    assert!(is_older);
+}
+
 #[tokio::test]
 async fn connecting_node_verifies_node_id() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -160,7 +175,11 @@ async fn unresponsive_address_delays_connections_only_once() {
 #[test]
 fn handshake_encoding_is_stable() {
     let mut body = GatherWriter::new();
-    Hello::new(&identity(258, "abc"), id(3), Lane::Bulk).encode(&mut body);
+    let us = Identity {
+        feature_level: 25,
+        ..identity(258, "abc")
+    };
+    Hello::new(&us, id(3), Lane::Bulk).encode(&mut body);
     let bytes = body.take().concat();
     #[rustfmt::skip]
     let golden = [

@@ -318,7 +318,7 @@ fn identity(number: i32, cluster: &str) -> Identity {
     Identity {
         node: id(number),
         cluster_id: cluster.to_owned(),
-        feature_level: 25,
+        feature_level: FeatureLevel::PREVIOUS.0,
         required_level: Arc::default(),
         older_node: Arc::default(),
         trust: Arc::new(Trust::plain(Env::system())),

@@ -1,4 +1,4 @@
-# The values.yaml of the chart in release 0.4.0, without its comments.
+# The values.yaml of the chart in release 0.5.0, without its comments.
 image:
   repository: ""
   tag: ""
@@ -26,6 +26,12 @@ security:
   enabled: false
   existingSecret: ""
   tlsSecret: ""
+networkPolicy:
+  enabled: true
+  clients: []
+  monitoring:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: monitoring}
 backup:
   enabled: false
   url: ""
@@ -50,6 +56,13 @@ monitoring:
     enabled: false
     labels:
       grafana_dashboard: "1"
+apply:
+  files: {}
+  passwordsSecret: ""
+  caSecret: ""
+  args: []
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
 mirror:
   enabled: false
   source: ""
