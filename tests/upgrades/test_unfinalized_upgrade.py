@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 from tests.harness.clusters import cluster, healthy
+from tests.harness.releases import PREVIOUS_LEVEL
 from tests.harness.waiting import eventually
 
 
@@ -17,8 +18,10 @@ def test_commands_name_the_step_until_the_upgrade_is_finalized(tmp_path: Path, o
         old = nodes[0]
         eventually("a topic", lambda: old.run("topic", "create", "orders", "--if-not-exists", status=None).returncode == 0)
         old.run("produce", "orders", input="one\n")
-        assert json.loads(old.run("cluster", "info", "--json").stdout)["feature_level"] == 1
-        for command in [("cluster", "health"), ("queue", "list"), ("mirror", "run", "--to-brokers", target.kafka)]:
+        assert json.loads(old.run("cluster", "info", "--json").stdout)["feature_level"] == PREVIOUS_LEVEL - 1
+        (tmp_path / "cluster.toml").write_text("[topics.declared]")
+        creations = [("apply", tmp_path / "cluster.toml"), ("topic", "copy", "orders", "copied")]
+        for command in [("cluster", "health"), ("queue", "list"), ("mirror", "run", "--to-brokers", target.kafka), *creations]:
             assert "`laminarmq cluster finalize-upgrade`" in old.run(*command, status=1).stderr
 
         old.run("topic", "copy", "orders", "orders", "--to-brokers", target.kafka)

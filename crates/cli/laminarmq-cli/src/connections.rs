@@ -12,7 +12,6 @@ use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::brokers::control;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs};
 
@@ -37,7 +36,7 @@ enum ListError {
 
 pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Failure> {
     let client = brokers.connect().await?;
-    if !control::is_laminarmq(&client).await? {
+    if !client.has_control().await? {
         let what = "the broker cannot list connections: it is not laminarmq";
         return Err(Failure::failed(what)
             .hint("`laminarmq group describe GROUP` lists the members of a group"));

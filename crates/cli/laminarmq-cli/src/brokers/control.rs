@@ -9,14 +9,6 @@ use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
-/// Whether the cluster takes these requests. It fails for a laminarmq cluster below the level, of which Kafka's protocol shows only a part.
-pub(crate) async fn is_laminarmq(admin: &Admin) -> Result<bool, Failure> {
-    match admin.require_control().await {
-        Err(ClientError::NotLaminarmq { .. }) => Ok(false),
-        result => Ok(result.map(|()| true)?),
-    }
-}
-
 /// Fails unless the cluster takes these requests. `action` completes "the broker cannot".
 pub(crate) async fn require(admin: &Admin, action: &str) -> Result<(), Failure> {
     let Err(error) = admin.require_control().await else {

@@ -41,7 +41,7 @@ impl Nodes {
     /// Fails for a laminarmq cluster whose level is too low: as a source, it would pass for a Kafka, and lose the state of its jobs.
     pub(super) async fn new(client: Client) -> Result<Self, Failure> {
         Ok(Self {
-            is_laminarmq: control::is_laminarmq(&client).await?,
+            is_laminarmq: client.has_control().await?,
             client,
             idle: RefCell::default(),
         })

@@ -30,10 +30,12 @@ impl Admin {
         })
     }
 
-    /// Whether the cluster takes control requests, for an operation that also works without them.
+    /// Whether the cluster takes control requests, for an operation that also works with Kafka.
+    ///
+    /// It fails for a laminarmq cluster below the level, of which Kafka's protocol shows only a part.
     pub async fn has_control(&self) -> Result<bool, ClientError> {
         match self.require_control().await {
-            Err(error) if error.is_unsupported() => Ok(false),
+            Err(ClientError::NotLaminarmq { .. }) => Ok(false),
             result => result.map(|()| true),
         }
     }
