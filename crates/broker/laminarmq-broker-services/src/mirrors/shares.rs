@@ -69,7 +69,7 @@ pub(super) async fn describe(
         ledgers.filter(|(group, _)| context.may(op::Describe, Group(&***group)).is_some());
     Ok(ShareState {
         term: snapshot.term.get(),
-        end: Some(snapshot.end.get()),
+        end: snapshot.end.get(),
         ledgers: ledgers
             .map(|(group, it)| {
                 (
@@ -200,12 +200,7 @@ fn decode(change: shares::ShareChange) -> Option<ShareChange> {
                 None => None,
             },
         },
-        shares::ShareChange::Ids {
-            expected,
-            ids,
-            compared,
-        } => {
-            let compared = compared.unwrap_or(expected..expected);
+        shares::ShareChange::Ids { ids, compared, .. } => {
             let compared = Offset(compared.start)..Offset(compared.end);
             ShareChange::Ids(compared, IdList::decode(&ids.bytes()?)?)
         }

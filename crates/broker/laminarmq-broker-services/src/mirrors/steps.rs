@@ -200,8 +200,8 @@ async fn append_one(
     .await
 }
 
-/// `mirror run` of an earlier version would take a log that has lost its records for new, and trim its recovered tier to the start of the source. The steps of a
-/// forced promotion have no records, and need no store.
+/// A step that takes a log that has lost its records for new would trim its recovered tier to the start of the source. The steps
+/// of a forced promotion have no records, and need no store.
 fn awaits_tier(service: PartitionService<'_>, topic: &Topic, step: &Step) -> bool {
     let partition = topic.partition(step.partition.number);
     let route = partition.and_then(|partition| service.route(partition.group).ok());

@@ -58,6 +58,7 @@ pub enum SecurityCommand {
 /// Why a command has changed nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SecurityRejection {
+    /// Occurs only in the replay of an entry from before the level of logins.
     #[error(
         "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`"
     )]

@@ -24,8 +24,8 @@ impl Encoded {
 pub struct ShareState {
     /// That of the leader. The indexes of entries hold only in this term.
     pub term: u32,
-    /// The offset after the last record. `None`: the broker is of a version whose mirrors take no ids from their records.
-    pub end: Option<u64>,
+    /// The offset after the last record.
+    pub end: u64,
     /// By share group.
     pub ledgers: BTreeMap<String, LedgerState>,
     /// The number of ids that the partition remembers.
@@ -82,10 +82,11 @@ pub enum ShareChange {
         timetables: Vec<(u64, TimetableSummary)>,
     },
     Ids {
-        /// [`ShareState::ids_end`]. It counts only without `compared`.
+        /// [`ShareState::ids_end`]. Version 0.5.0 cannot decode a change without it, but does not use it.
+        #[serde(default)]
         expected: u64,
         ids: Encoded,
         /// The offsets of which `ids` has all ids. The target drops the others that it has taken from those records.
-        compared: Option<Range<u64>>,
+        compared: Range<u64>,
     },
 }

@@ -164,9 +164,7 @@ impl<'a> Reading<'a> {
         {
             return Ok(None);
         }
-        if target.end.is_none() {
-            before.ids_compared = target.ids_end;
-        } else if target.term != before.terms[1] {
+        if target.term != before.terms[1] {
             // The target may have been restored.
             before.ids_compared = 0;
         }
@@ -236,18 +234,17 @@ impl<'a> Reading<'a> {
     /// `versions` are those of the source and of the target.
     async fn write_ids(&mut self, versions: [IdsVersion; 2]) -> Result<(), Hold> {
         // A leader of the source that was replaced may lack records that the target has.
-        let source_end = self.source.end.unwrap_or(u64::MAX);
-        let end = self.target.end.map(|end| end.min(source_end));
+        let end = self.target.end.min(self.source.end);
         let change = ShareChange::Ids {
             expected: self.target.ids_end,
             ids: self.source.ids.clone(),
-            compared: end.map(|end| self.before.ids_compared..end),
+            compared: self.before.ids_compared..end,
         };
         self.send(&change).await?;
         // A copied job can displace the id of a job that was compared before. The next pass then compares all.
         let unequal = (versions[0] != versions[1]).then_some(versions);
         let is_stuck = unequal.is_some() && unequal == self.before.unequal_ids;
-        self.before.ids_compared = end.filter(|_| !is_stuck).unwrap_or(0);
+        self.before.ids_compared = if is_stuck { 0 } else { end };
         self.before.unequal_ids = unequal;
         Ok(())
     }
