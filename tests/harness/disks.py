@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -14,6 +15,11 @@ def small_disk(directory, options="size=16m"):
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"
         yield Path(f"/proc/{holder.pid}/root{directory}")
+
+
+def beneath_small_disk(path):
+    """The same path in the directory that `small_disk` covers, which only that disk's namespace does not see."""
+    return Path(re.sub(r"^/proc/\d+/root/", "/", str(path)))
 
 
 @contextlib.contextmanager

@@ -16,6 +16,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from tests.harness import panics
+from tests.harness.disks import beneath_small_disk
 from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
@@ -49,9 +50,10 @@ class Node:
         self.url, self.login, self.process = f"http://{self.http}", None, None
         # The certificate of the cluster's own authority, if the node has TLS from it.
         self.ca = None
-        # It stays outside of a small disk that replaces the directory, which would lose lines once it is full.
-        self.log_file = directory / "log"
+        # A small disk would lose lines once it is full.
+        self.log_file = beneath_small_disk(directory) / "log"
         directory.mkdir(parents=True)
+        self.log_file.parent.mkdir(parents=True, exist_ok=True)
 
     def log(self):
         return self.log_file.read_text(errors="replace")

@@ -8,7 +8,8 @@ import pytest
 
 from tests.harness import panics
 from tests.harness.clusters import cluster
-from tests.harness.disks import fill
+from tests.harness.disks import fill, small_disk
+from tests.harness.nodes import Node, supervised
 from tests.harness.programs import BINARY, ROOT
 from tests.harness.waiting import eventually
 
@@ -33,14 +34,11 @@ def test_a_node_that_logs_a_panic_fails_although_its_log_is_deleted(tmp_path, li
 
 
 def test_a_full_disk_does_not_hide_a_panic(tmp_path):
-    def prepare(nodes):
-        fill(nodes[0].directory)
-        nodes[0].start().process.wait(60)
-        panics.check_logs()
-
-    with pytest.raises(panics.Panicked):
-        with cluster(tmp_path, binary=panicking_binary(tmp_path, TEXT), disks=["size=1m"], prepare=prepare):
-            pass
+    with small_disk(tmp_path / "disk") as disk:
+        node = Node(disk / "node", binary=panicking_binary(tmp_path, TEXT))
+        fill(disk)
+        with pytest.raises(panics.Panicked), supervised(node):
+            eventually("the line", node.start().log)
 
 
 def test_a_line_that_is_written_in_two_parts_is_found_once(tmp_path):

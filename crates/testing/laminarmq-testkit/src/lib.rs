@@ -30,7 +30,7 @@ pub use client::{Client, StoredBatch, produce_request};
 pub use fixtures::{unpack_data_v1, unpack_release};
 pub use journal::{Entry, JournalReader, JournalWriter};
 pub use kcat::kcat;
-pub use panics::assert_no_panic_in_process;
+pub use panics::{assert_no_panic, assert_no_panic_in_process};
 pub use ports::{free_addresses, free_port_block};
 pub use process::{Finished, run, run_with_input};
 pub use small_disk::SmallDisk;

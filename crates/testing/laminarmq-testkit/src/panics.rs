@@ -14,8 +14,11 @@ const LINES_SHOWN: usize = 40;
 static UNREPORTED: Mutex<Option<String>> = Mutex::new(None);
 
 /// Fails the test if this output of a process reports a panic, unless the test is failing already.
+///
+/// # Panics
+/// With the report.
 #[track_caller]
-pub(crate) fn assert_no_panic(output: &str) {
+pub fn assert_no_panic(output: &str) {
     let report: Vec<&str> = (output.lines())
         .skip_while(|line| !MARKS.iter().any(|mark| line.contains(mark)))
         .take(LINES_SHOWN)

@@ -41,6 +41,7 @@ fn start_majority(fixture: &Fixture) {
     for (_process, log, address) in &[start(0), start(1)] {
         eventually("the advice", Deadline::seconds(WAIT_SECONDS), || {
             let text = fs::read_to_string(log).expect("the log exists");
+            laminarmq_testkit::assert_no_panic(&text);
             let is_advice =
                 |line: &str| line.contains("cluster recover") && line.contains("node=3");
             text.lines().any(is_advice).then_some(())
