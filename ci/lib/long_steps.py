@@ -1,6 +1,6 @@
 """The checks that are too long for `.ci/run`. Each names the paths that it watches, and has a line in `ci/passes.txt`.
 
-A step should take at most 30 minutes on two cores, without its builds. A longer one gets parts, with names such as `STEP/PART`.
+A step should take at most 30 minutes on two cores, without the builds that it needs. A longer one gets parts, with names such as `STEP/PART`.
 """
 
 from collections.abc import Iterator
@@ -31,6 +31,8 @@ SCENARIOS = {
     "backups": ["backups --seeds 100 --require-all", "tiers --seeds 100 --require-all"],
 }
 MUTANT_PARTS = 6
+TEST_PROGRAMS = ("test-programs",)
+HARNESS = ("tests/harness", "tests/conftest.py", "tests/pyproject.toml", "tests/package.json", "tests/run")
 
 # The parts of the slow and the long system tests: their directories in tests/, and what they watch besides these.
 FEATURES = {
@@ -103,6 +105,11 @@ def with_release(name: str, script: str, *watches: str, needs: tuple[str, ...] =
     return with_assertions(name, script, *watches, needs=(*needs, "release-binary"), weight=weight)
 
 
+def compiling(step: Step) -> Step:
+    """A step that mostly builds, and must not starve those with deadlines."""
+    return replace(step, lane=Lane.COMPUTES, weight=1)
+
+
 def upgrade(part: str, script: str, *watches: str) -> Step:
     script = f"OLD_BIN=$(ci/drills/build-release)\nexport OLD_BIN\n{script}"
     watches = (*watches, *paths.FORMATS, "tests/harness/releases.py")
@@ -127,7 +134,7 @@ def system_tests() -> Iterator[Step]:
     for part, (names, watches) in {**FEATURES, "others": (others, paths.PRODUCT)}.items():
         directories = [f"tests/{name}" for name in names]
         arguments = " ".join(directories)
-        watched = (*watches, *directories, "tests/harness")
+        watched = (*watches, *directories, *HARNESS)
         yield with_assertions(f"system-slow/{part}", f"tests/run --slow {arguments}", *watched, weight=1)
         yield with_release(f"system-long/{part}", f"tests/run --long {arguments}", *watched)
 
@@ -136,7 +143,7 @@ def mutants() -> Iterator[Step]:
     """Their tests have deadlines, and must run with the binaries of the mutants."""
     for part in range(1, MUTANT_PARTS + 1):
         script = f"env -u LAMINARMQ_BIN ci/mutants/run --part {part} {MUTANT_PARTS}"
-        yield with_assertions(f"mutants/{part}", script, "crates", "sim", "ci/mutants")
+        yield with_assertions(f"mutants/{part}", script, "crates", "sim", "ci/mutants", needs=TEST_PROGRAMS)
 
 
 # What long steps need besides the steps of `.ci/run`. They check nothing, so they are never due.
@@ -166,7 +173,6 @@ CORE_STEPS = [
     ),
 ]
 
-TEST_PROGRAMS = ("test-programs",)
 E2E = "crates/testing/laminarmq-e2e"
 
 SUITES = [
@@ -206,9 +212,17 @@ DRILLS = [
         *paths.QUEUES,
         weight=1,
     ),
-    with_assertions("old-data", "LAMINARMQ_LONG=1 ci/test --test it releases::", "tests/fixtures", *paths.FORMATS),
-    upgrade("drills", "ci/drills/run upgrade refusal\nci/security/run upgrade", "ci/drills/upgrade.py", "ci/drills/journal.py"),
-    upgrade("system", "tests/run --upgrade", "tests/upgrades"),
+    with_assertions(
+        "old-data", "LAMINARMQ_LONG=1 ci/test --test it releases::", "tests/fixtures", *paths.FORMATS, needs=TEST_PROGRAMS
+    ),
+    upgrade(
+        "drills",
+        "ci/drills/run upgrade refusal\nci/security/run upgrade",
+        "ci/drills/upgrade.py",
+        "ci/drills/journal.py",
+        "ci/security/tests/*adoption.py",
+    ),
+    upgrade("system", "tests/run --upgrade", "tests"),
     upgrade("whole-system", "ci/chaos/whole-system --kind upgrade", "tests/whole_system"),
 ]
 
@@ -238,8 +252,8 @@ PACKAGES = [
     with_release("deploy", "ci/deploy/run", "ci/deploy", ".github", "packaging", *paths.SETTINGS),
     with_release("wheel", "ci/systems/run wheel", "ci/systems", "packaging", "workers/python", weight=1),
     with_release("debian", "ci/systems/run debian", "ci/systems", "packaging", weight=1),
-    with_release("cargo-install", "ci/systems/run cargo-install", "ci/systems", *paths.DEPENDENCIES, weight=1),
-    with_release("arm64", "ci/systems/run arm64", *PLATFORM, weight=1),
+    compiling(with_release("cargo-install", "ci/systems/run cargo-install", "ci/systems", *paths.DEPENDENCIES)),
+    compiling(with_release("arm64", "ci/systems/run arm64", *PLATFORM)),
     watching(computes("macos", "ci/systems/run macos"), *PLATFORM),
     watching(computes("licences", "ci/audit licenses"), *LICENSED),
     watching(Step("advisories", "ci/audit advisories", Lane.COMPUTES, needs_internet=True), *LICENSED),
