@@ -1,6 +1,7 @@
 """The checks that are too long for `.ci/run`. Each names the paths that it watches, and has a line in `ci/passes.txt`.
 
-A step should take at most 30 minutes on two cores, without the builds that it needs. A longer one gets parts, with names such as `STEP/PART`.
+A step should take at most 30 minutes on two cores, without the builds that it needs.
+A longer one gets parts, with names such as `STEP/PART`.
 """
 
 from collections.abc import Iterator
