@@ -24,7 +24,7 @@ from tests.harness.backups import Backup
 from tests.harness.clusters import cluster
 from tests.harness.nodes import ADMIN, Node, kafka_settings
 from tests.harness.programs import BINARY, ROOT
-from tests.harness.queues import Queue
+from tests.harness.queues import Queue, set_schedule
 from tests.harness.registry import Registry, body, record
 from tests.harness.waiting import eventually
 
@@ -34,6 +34,9 @@ FIRST_TIMESTAMP_MS = 1_700_000_000_000
 # The feature levels from which a release has logins, a journal, backups, and segments that are written later than the journal.
 SECURITY, JOURNAL, BACKUPS, WRITE_BEHIND = 7, 8, 18, 19
 JOB_CONTROL = 21
+SCHEDULES = JOB_ENDINGS = STORED_LOGOUTS = FOLLOWED_DEFAULTS = 26
+# The year 2286.
+DISTANT_MS = 10**13
 SUPERSEDED = "superseded"
 
 
@@ -59,6 +62,7 @@ class Writer:
             self.login = ["--security", "sasl_plaintext", "--user", ADMIN[0], "--password-file", str(password)]
         self.manifest: dict[str, Any] = {"level": level, "topics": {}, "records": [], "offsets": [], "configs": []}
         self.manifest |= {"users": {}, "acls": [], "quotas": [], "schemas": [], "jobs": []}
+        self.manifest |= {"schedules": [], "following_topics": []}
 
     def new_producer(self, settings: dict[str, str]) -> Producer:
         return Producer(self.settings | {"enable.idempotence": True, "linger.ms": 1000} | settings)
@@ -244,13 +248,68 @@ def jobs(writer: Writer) -> None:
     for offset, state in enumerate([*outcomes, "delayed", "waiting"]):
         query = ({"id": state} if has_ids else {}) | ({"delay": YEAR_SECONDS} if state == "delayed" else {})
         queue.post("jobs", state.encode(), **query)
+        detail = "line 1\nline ü" if state == "dead" and writer.level >= JOB_ENDINGS else None
         if state in outcomes:
             [job] = queue.take(1, lease=3600)
             assert job["offset"] == offset
             if outcomes[state]:
-                queue.finish(job, outcomes[state])
-        writer.manifest["jobs"].append({"offset": offset, "value": state, "state": state, "id": query.get("id")})
+                queue.post(f"leases/{job['receipt']}/{outcomes[state]}", detail and detail.encode())
+        noted = {"offset": offset, "value": state, "state": state, "id": query.get("id"), "detail": detail}
+        writer.manifest["jobs"].append(noted)
     queue.reaches(ready=1, held=1, delayed=1, dead=1)
+
+
+def ended_jobs(writer: Writer) -> None:
+    """Continues `jobs`."""
+    queue = Queue(writer.nodes[0], "mails")
+    noted = writer.manifest["jobs"]
+
+    def note(value: str, state: str, **more: str) -> int:
+        noted.append({"offset": len(noted), "value": value, "state": state, "id": None} | more)
+        return len(noted) - 1
+
+    noted[0]["outcome"], noted[1]["outcome"] = "accepted", "dead"
+    queue.post("jobs", b"cancelled", delay=YEAR_SECONDS)
+    writer.run("queue", "cancel", "mails", f"0-{note('cancelled', 'cancelled', outcome='cancelled')}")
+    queue.post("jobs", b"replaced", delay=YEAR_SECONDS)
+    queue.post(f"jobs/0-{note('replaced', 'replaced', outcome='cancelled')}/replace", {"value": "replacement"})
+    note("replacement", "delayed")
+    queue.reaches(ready=1, held=1, delayed=2, dead=1)
+
+
+def schedules(writer: Writer) -> None:
+    """The job of each schedule stays unfinished, so no later date adds another one."""
+    writer.run("queue", "create", "reports", "-p", "1", "-c", "retention.ms=-1")
+    queue = Queue(writer.nodes[0], "reports")
+    eventually("the queue", lambda: queue.node.send("GET", "/v1/queues/reports").status == 200)
+    yearly = {"cron": "30 2 1 7 *", "tz": "Europe/Berlin", "value": "on request"}
+    set_schedule(queue, "yearly", yearly)
+    assert queue.post("schedules/yearly/run")["offset"] == 0
+    set_schedule(queue, "often", {"every": 1, "value": "on time"})
+    queue.reaches(ready=2)
+    writer.run("queue", "schedule", "pause", "reports", "often")
+    writer.manifest["schedules"] = [
+        yearly | {"name": "yearly", "is_paused": False, "offset": 0},
+        {"name": "often", "every_ms": 1000, "value": "on time", "is_paused": True, "offset": 1},
+    ]
+    for key, value in ("queue.rate", "10/s"), ("queue.burst", "3"), ("queue.paused.until.ms", str(DISTANT_MS)):
+        writer.configure("topic", "reports", key, value)
+
+
+def logout(writer: Writer) -> None:
+    """The manifest lacks it, because its cookie expires within a day. A node that cannot decode it does not start."""
+    node = writer.nodes[0]
+    if node.login:
+        cookie = node.send("POST", "/v1/session").getheader("Set-Cookie").split(";")[0]
+        assert node.send("DELETE", "/v1/session", None, {"Cookie": cookie}, login=None).status == 204
+
+
+def followed_defaults(writer: Writer) -> None:
+    """Both topics have the retention of the default, and only its recorded origin tells them apart."""
+    writer.create("chosen", configs={"retention.ms": str(7 * 86_400_000)})
+    results(writer.admin.create_topics([admin.NewTopic("following", 1)]))
+    writer.manifest["topics"]["following"] = {"partitions": 1, "configs": {}, "is_in_backup": True}
+    writer.manifest["following_topics"].append("following")
 
 
 def mirrored_records(writer: Writer) -> None:
@@ -318,6 +377,10 @@ CONTENTS: list[tuple[int, Callable[[Writer], None]]] = [
     (2, lambda writer: writer.await_removal("compacted", SUPERSEDED)),
     (9, transactions),
     (17, jobs),
+    (JOB_ENDINGS, ended_jobs),
+    (SCHEDULES, schedules),
+    (STORED_LOGOUTS, logout),
+    (FOLLOWED_DEFAULTS, followed_defaults),
     (4, metadata_checkpoint),
     (BACKUPS, lambda writer: writer.manifest.update(point=json.loads(writer.run("backup", "now", "--json"))["point"])),
 ]

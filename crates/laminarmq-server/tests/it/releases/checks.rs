@@ -8,8 +8,8 @@ use laminarmq_testkit::commands::{laminarmq, ok, said, words};
 use laminarmq_testkit::{BrokerProcess, Deadline, eventually};
 use serde_json::{Value, json};
 
-use super::WAIT_SECONDS;
 use super::manifest::{JobState, Manifest, Record, RecordState};
+use super::{DEFAULT_RETENTION_MS, WAIT_SECONDS};
 
 pub(super) struct Cluster<'a> {
     /// The directory of the fixture.
@@ -111,6 +111,8 @@ impl<'a> Cluster<'a> {
         self.has_users();
         self.has_schemas();
         self.has_jobs("mails");
+        self.has_schedules();
+        self.follows_defaults();
     }
 
     fn has_topics(&self) {
@@ -121,6 +123,9 @@ impl<'a> Cluster<'a> {
         }
         if !self.manifest.jobs.is_empty() {
             expected.extend([json!(["mails", 1]), json!(["dlq.mails", 1])]);
+        }
+        if !self.manifest.schedules.is_empty() {
+            expected.extend([json!(["reports", 1]), json!(["dlq.reports", 1])]);
         }
         let found = columns(list(&listed), &["topic", "partitions"]);
         assert_same_rows(found, expected, "topics");
@@ -269,7 +274,7 @@ impl<'a> Cluster<'a> {
         let mut dead = Vec::new();
         for job in &self.manifest.jobs {
             match job.state {
-                JobState::Finished => {}
+                JobState::Finished | JobState::Cancelled | JobState::Replaced => {}
                 JobState::Dead => dead.push(json!([job.value])),
                 state => {
                     let deliveries = u8::from(state == JobState::Leased);
@@ -287,6 +292,64 @@ impl<'a> Cluster<'a> {
                 let found = self.json(&format!("queue job {name} --id {id}"));
                 assert_eq!(found["offset"], job.offset, "the job with the id {id}");
             }
+        }
+        self.has_endings(name);
+    }
+
+    fn has_endings(&self, queue: &str) {
+        let jobs = self.manifest.jobs.iter();
+        for job in jobs.filter(|job| job.outcome.is_some()) {
+            let found = self.json(&format!("queue job {queue} 0-{}", job.offset));
+            assert_eq!(found["outcome"], json!(job.outcome), "{found}");
+            if let Some(detail) = &job.detail {
+                let place = found["letter"].as_str().expect("a dead letter");
+                let letter = self.json(&format!("queue job dlq.{queue} {place}"));
+                assert_eq!(letter["detail"], *detail);
+            }
+        }
+    }
+
+    /// A schedule that had lost its position would not know its last job.
+    fn has_schedules(&self) {
+        if self.manifest.schedules.is_empty() {
+            return;
+        }
+        let mut expected = Vec::new();
+        let mut jobs = Vec::new();
+        for schedule in &self.manifest.schedules {
+            expected.push(json!([
+                schedule.name,
+                schedule.cron,
+                schedule.tz,
+                schedule.every_ms,
+                schedule.value,
+                schedule.is_paused || self.manifest.is_restored,
+                format!("0-{}", schedule.offset),
+            ]));
+            jobs.push(json!([schedule.offset, schedule.value]));
+        }
+        let mut listed = list(&self.json("queue schedule list reports")).to_vec();
+        for schedule in &mut listed {
+            schedule["job"] = schedule["last_run"]["job"].clone();
+        }
+        let fields = [
+            "schedule", "cron", "tz", "every_ms", "value", "paused", "job",
+        ];
+        assert_same_rows(columns(&listed, &fields), expected, "schedules");
+        let found = self.documents("queue peek reports");
+        assert_same_rows(columns(&found, &["offset", "value"]), jobs, "reports");
+    }
+
+    /// The export names only what was chosen. The nodes have a longer default retention than those of the release had.
+    fn follows_defaults(&self) {
+        for name in &self.manifest.following_topics {
+            let export = ok(&mut self.command("cluster export"));
+            let table = format!("[topics.{name}]\npartitions = 1\n\n");
+            assert!(export.contains(&table), "{export}");
+            let described = self.json(&format!("topic describe {name}"));
+            let settings = columns(list(&described["settings"]), &["name", "value"]);
+            let expected = json!(["retention.ms", DEFAULT_RETENTION_MS.to_string()]);
+            assert!(settings.contains(&expected), "{described}");
         }
     }
 

@@ -19,6 +19,12 @@ pub(super) struct Manifest {
     pub schemas: Vec<Schema>,
     /// The jobs of the queue `mails`.
     pub jobs: Vec<Job>,
+    /// Those of the queue `reports`.
+    #[serde(default)]
+    pub schedules: Vec<Schedule>,
+    /// The topics whose retention and replication factor are defaults.
+    #[serde(default)]
+    pub following_topics: Vec<String>,
     /// Number of the restore point that has all of this, if the release has backups.
     pub point: Option<u64>,
     /// Whether this describes what a restore yields.
@@ -119,6 +125,10 @@ pub(super) struct Job {
     pub value: String,
     pub state: JobState,
     pub id: Option<String>,
+    /// How it has ended, if the release stores that.
+    pub outcome: Option<String>,
+    /// The account of the failure that has made it a dead letter.
+    pub detail: Option<String>,
 }
 
 #[derive(Deserialize, Clone, Copy, PartialEq, Eq)]
@@ -129,4 +139,19 @@ pub(super) enum JobState {
     Leased,
     Finished,
     Dead,
+    Cancelled,
+    Replaced,
+}
+
+/// Its only job is unfinished, so it makes no further one.
+#[derive(Deserialize)]
+pub(super) struct Schedule {
+    pub name: String,
+    pub cron: Option<String>,
+    pub tz: Option<String>,
+    pub every_ms: Option<u64>,
+    pub value: String,
+    pub is_paused: bool,
+    /// The offset of that job.
+    pub offset: i64,
 }

@@ -27,6 +27,8 @@ const FIXTURES: [&str; 4] = [
     "cluster-stopped",
 ];
 const WAIT_SECONDS: u64 = 60;
+/// Twice the default with which the fixtures were written.
+const DEFAULT_RETENTION_MS: u64 = 14 * 86_400_000;
 /// The level to which a start raises older data.
 const MIGRATED_LEVEL: u64 = 26;
 
@@ -56,7 +58,7 @@ impl Fixture {
         flags.retain(|flag| !except.iter().any(|prefix| flag.starts_with(prefix)));
         flags.extend(["--http=127.0.0.1:0", "--offsets-retention=36500d"]);
         // The records are older than this, so only the config of its topic keeps a record.
-        flags.push("--default-retention=7d");
+        flags.push("--default-retention=14d");
         // Otherwise a node whose clock is later than that of the fixture may go on to the newest level.
         flags.push("--finalize-upgrade-delay=none");
         flags
@@ -164,4 +166,9 @@ fn release_b6999339() {
 #[test]
 fn release_9b54aee8() {
     opens("9b54aee8");
+}
+
+#[test]
+fn release_b3b4c3af() {
+    opens("b3b4c3af");
 }
