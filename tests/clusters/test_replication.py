@@ -7,7 +7,7 @@ import pytest
 
 from tests.harness.clusters import cluster, healthy, known_to_all
 from tests.harness.disks import small_disk
-from tests.harness.nodes import Node, supervised, wait_for_log
+from tests.harness.nodes import Node, supervised
 from tests.harness.programs import BINARY
 from tests.harness.records import values
 from tests.harness.waiting import eventually
@@ -93,13 +93,18 @@ def test_a_removal_lowers_only_unchosen_factors_after_a_confirmation(tmp_path):
         assert [replicas(first, topic) for topic in ("default", "mails", "dlq.mails")] == [{3}, {1}, {1}]
 
 
-@pytest.mark.slow
-def test_a_reminder_has_the_command_for_older_topics(tmp_path):
-    with cluster(tmp_path, 3, ["--finalize-upgrade-delay", "none"]) as nodes:
+def test_a_reminder_has_the_command_for_older_topics(tmp_path, old_binary):
+    # With this flag, 0.5.0 begins at level 25, which does not record who chose a factor.
+    with cluster(tmp_path, 3, ["--finalize-upgrade-delay", "none"], binary=old_binary) as nodes:
         first = nodes[0]
         for topic in "audit", "orders":
             first.create(topic, replication_factor=1)
-        first.run("cluster", "finalize-upgrade")
+        for node in nodes:
+            node.stop()
+        for node in nodes:
+            node.binary = BINARY
+            node.start()
+        healthy([node.ready() for node in nodes])
         first.create("chosen", replication_factor=1)
         known_to_all(nodes, "chosen")
         healthy(nodes)
@@ -122,7 +127,7 @@ def test_a_queue_leaves_the_chosen_factor_of_its_dead_letters(tmp_path):
         assert [replicas(first, "mails"), replicas(first, "dlq.mails")] == [{1}, {3}]
 
 
-def test_a_single_node_does_not_finalize_for_a_node_of_an_earlier_release(tmp_path, old_binary):
+def test_a_node_that_joins_leaves_the_way_back_open(tmp_path, old_binary):
     with cluster(tmp_path, binary=old_binary) as [first]:
         path = first.create("orders")
         first.append(path, [{"value": "kept"}])
@@ -130,7 +135,6 @@ def test_a_single_node_does_not_finalize_for_a_node_of_an_earlier_release(tmp_pa
         first.restart(BINARY)
         second = Node(tmp_path / "2", ["--join", first.peer], old_binary)
         with supervised(second):
-            second.start("--cluster-listen", second.peer)
-            wait_for_log(second, "upgrade it")
-        first.restart(old_binary)
-        assert values(first.read(path, offset="start")) == ["kept"]
+            healthy([first, second.start("--cluster-listen", second.peer).ready()])
+            healthy([first.restart(old_binary), second])
+            assert values(first.read(path, offset="start")) == ["kept"]

@@ -75,14 +75,13 @@ def test_a_session_survives_a_kill_and_needs_no_space_in_the_data_directory(tmp_
         assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 401]
 
 
-def test_a_logout_outlasts_an_upgrade_that_is_not_finalized(tmp_path: Path, old_binary: str) -> None:
+def test_logins_and_logouts_outlast_an_upgrade_and_the_way_back(tmp_path: Path, old_binary: str) -> None:
     with cluster(tmp_path, logins=True, binary=old_binary) as [node]:
-        for binary in BINARY, BINARY:
-            cookie = log_in(node)
-            assert with_cookie(node, cookie, "DELETE").status == 204
-            assert with_cookie(node.restart(binary), cookie).status == 401
-        # The logout has stored nothing that the earlier release does not know.
-        node.restart(old_binary)
+        for binary in BINARY, old_binary:
+            kept, ended = log_in(node), log_in(node)
+            assert with_cookie(node, ended, "DELETE").status == 204
+            node.restart(binary)
+            assert [with_cookie(node, cookie).status for cookie in (kept, ended)] == [200, 401]
 
 
 @pytest.mark.slow

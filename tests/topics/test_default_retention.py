@@ -8,7 +8,6 @@ from tests.harness.programs import BINARY
 from tests.harness.waiting import eventually
 
 DAY_MS = 86_400_000
-UNFINALIZED = ["--finalize-upgrade-delay", "none"]
 
 
 def days(node: Node, topic: str) -> float:
@@ -22,9 +21,8 @@ def restart(node: Node, retention: str, *flags: str) -> None:
     node.start("--default-retention", retention, *flags).ready()
 
 
-@pytest.mark.parametrize("flags", [[], UNFINALIZED], ids=["finalized", "unfinalized"])
-def test_longer_default_of_a_restart_is_stored(tmp_path, flags):
-    with cluster(tmp_path, flags=flags) as [node]:
+def test_longer_default_of_a_restart_is_stored(tmp_path, first_binary):
+    with cluster(tmp_path, binary=first_binary) as [node]:
         restart(node, "2d")
         node.create("follows")
         node.create("chosen", configs={"retention.ms": str(DAY_MS)})
