@@ -382,9 +382,9 @@ mod tests {
         let mut expected = vec![pair("flush", "os"), retention, origin, bytes.clone()];
         assert_eq!(alter("t", replace), Ok(expected.clone()));
         let edit = SettingsChange::Edit(vec![Edit {
-            name: bytes.0.clone(),
+            name: bytes.0,
             operation: Operation::Set,
-            value: Some(bytes.1.clone()),
+            value: Some(bytes.1),
         }]);
         // An edit repeats all stored configs. After a replacement, the state machine keeps this one.
         expected.insert(1, pair("replication.origin", "default"));
