@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { send, Worker } from "../../../../workers/node/src/index.ts";
+import { send, Worker } from "../../../workers/node/src/index.ts";
 
 const record = (name, value) => appendFileSync(name, `${value}\n`);
 
