@@ -67,7 +67,7 @@ fn contents(node: BrokerBuilder) -> (Value, Vec<String>) {
 fn migration_continues_after_a_kill_at_any_sync() {
     let (_dir, node) = unpacked();
     let expected = contents(node);
-    assert!(expected.0 == 25 && !expected.1.is_empty(), "{expected:?}");
+    assert!(expected.0 == 26 && !expected.1.is_empty(), "{expected:?}");
     for file in FILES {
         for number in 1.. {
             let (dir, node) = unpacked();
