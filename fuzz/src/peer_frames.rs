@@ -20,7 +20,7 @@ const FRAME_BYTES_MAX: u32 = 300 << 10;
 /// Length and checksum.
 const HEAD: usize = 8;
 /// The kinds of frames are 1 to this.
-const KINDS: u8 = 9;
+const KINDS: u8 = 10;
 
 /// The checksum of a frame, which covers its length field as well.
 fn frame_crc(frame: &[u8]) -> u32 {
@@ -150,7 +150,7 @@ fn snapshot() -> PeerBody {
     }
 }
 
-/// A frame of each kind, messages of each type, a frame filled with zeros, and an incomplete one.
+/// A frame of each kind except a slice, messages of each type, a frame filled with zeros, and an incomplete one.
 pub fn seeds() -> Vec<Vec<u8>> {
     let point = LogPoint::default();
     let reply = VoteReply {
