@@ -45,7 +45,7 @@ pub enum Request {
         node: Option<NodeId>,
         address: String,
         directory: String,
-        /// The highest feature level of the node. Only version 0.5.0 reads it, as a single node whose upgrade is not finalized.
+        /// The highest feature level of the node. `None`: one below 26.
         level: Option<u16>,
     },
     /// Returns nothing.

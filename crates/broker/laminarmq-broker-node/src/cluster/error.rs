@@ -26,7 +26,8 @@ pub enum BootstrapError {
     #[error(
         "node {node} runs an earlier version, and the cluster is below feature level {previous}, so its versions cannot be mixed with this \
          one; start this node with the version of the others, and run `laminarmq cluster finalize-upgrade` once all nodes have \
-         {PREVIOUS_RELEASE}, or stop all nodes and start them with this version",
+         {PREVIOUS_RELEASE}, or stop all nodes and start them with this version; if this node has just joined, start it with \
+         them, or remove it first with `laminarmq cluster remove` of their version",
         previous = FeatureLevel::PREVIOUS
     )]
     OlderProgram {

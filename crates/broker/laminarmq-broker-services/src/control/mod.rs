@@ -134,10 +134,10 @@ async fn handle(
             node,
             address,
             directory,
-            ..
+            level,
         } => {
             let permit = context.permit_for(op::ClusterAction, Cluster, &address)?;
-            json!(membership::join(context, permit, node, address, directory).await?)
+            json!(membership::join(context, permit, node, address, directory, level).await?)
         }
         Request::SetState { node, state } => {
             let permit = alter(format!("node={node} state={state:?}"))?;

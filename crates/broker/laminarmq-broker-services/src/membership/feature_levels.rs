@@ -1,4 +1,4 @@
-//! Finalizes [feature levels](laminarmq_types::features) once all nodes support them.
+//! Finalizes [feature levels](laminarmq_types::features) once all nodes support them, and keeps out nodes that do not.
 
 use crate::NodeContext;
 use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
@@ -8,6 +8,34 @@ use laminarmq_types::features::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
+
+/// Why the version of a node cannot serve at the finalized level.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum WrongVersion {
+    #[error(
+        "the version of this node does not support feature level {0} of the cluster; upgrade it, and start it again"
+    )]
+    TooOld(FeatureLevel),
+    #[error(
+        "the version of this node cannot be mixed with a cluster at feature level {0}; start it with the version of the others, \
+         or upgrade them and run `laminarmq cluster finalize-upgrade` first"
+    )]
+    TooNew(FeatureLevel),
+}
+
+/// A node that cannot serve must not become a member: it would exit, and each upgrade waits for all members.
+///
+/// A release serves at the highest level that it supports, and at the one below.
+pub(super) fn check_joining_node(
+    supported: FeatureLevel,
+    finalized: FeatureLevel,
+) -> Result<(), WrongVersion> {
+    match supported.0.checked_sub(finalized.0) {
+        None => Err(WrongVersion::TooOld(finalized)),
+        Some(0 | 1) => Ok(()),
+        Some(_) => Err(WrongVersion::TooNew(finalized)),
+    }
+}
 
 /// Measures for how long all nodes have supported a level that is not finalized.
 #[derive(Debug)]
@@ -56,6 +84,15 @@ pub async fn run(context: Arc<NodeContext>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_joins_only_at_its_own_level_and_the_one_below() {
+        let finalized = FeatureLevel(7);
+        let check = |supported| check_joining_node(FeatureLevel(supported), finalized);
+        assert_eq!(check(6), Err(WrongVersion::TooOld(finalized)));
+        assert_eq!([check(7), check(8)], [Ok(()), Ok(())]);
+        assert_eq!(check(9), Err(WrongVersion::TooNew(finalized)));
+    }
 
     #[test]
     fn a_level_is_due_a_day_after_the_last_node_supports_it() {

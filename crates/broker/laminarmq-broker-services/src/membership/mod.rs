@@ -21,6 +21,7 @@ use laminarmq_metadata::balance::{
 };
 use laminarmq_metadata::{Applied, Command, Image, MoveError, Topic};
 use laminarmq_replica::GroupId;
+use laminarmq_types::features::FeatureLevel;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use laminarmq_types::moves::MoveCommand;
 use laminarmq_types::registry::{NodeCommand, NodeState, Registry, is_node_text};
@@ -92,8 +93,12 @@ pub(super) async fn join(
     node: Option<NodeId>,
     address: String,
     directory: String,
+    level: Option<u16>,
 ) -> Handled<(NodeId, Registry)> {
     let cluster = founded_cluster(context)?;
+    let supported = level.map_or(FeatureLevel::FIRST, FeatureLevel);
+    feature_levels::check_joining_node(supported, context.node.image().level())
+        .map_err(ControlError::refused)?;
     if !is_node_text(&address) || !is_node_text(&directory) || address.parse::<HostPort>().is_err()
     {
         return Err(ControlError::refused(
