@@ -16,6 +16,10 @@ pub struct NodeReport {
     pub facts: Facts,
 }
 
+/// Releases before 0.5.0 do not read findings, and would take each node for healthy. They report each entry of `mirrors` as a problem.
+const NOTICE_FOR_OLDER_RELEASES: &str =
+    "a node runs a release that this program is too old to check; use the program of that release";
+
 /// A [`NodeReport`] as it is sent. Version 0.5.0 cannot decode one without the three lists, but ignores their content.
 #[derive(Serialize)]
 struct Message {
@@ -25,7 +29,7 @@ struct Message {
     facts: Facts,
     corrupt: [(); 0],
     lost: [(); 0],
-    mirrors: [(); 0],
+    mirrors: [&'static str; 1],
 }
 
 impl From<NodeReport> for Message {
@@ -36,7 +40,7 @@ impl From<NodeReport> for Message {
             facts: report.facts,
             corrupt: [],
             lost: [],
-            mirrors: [],
+            mirrors: [NOTICE_FOR_OLDER_RELEASES],
         }
     }
 }
@@ -127,7 +131,7 @@ mod tests {
             },
             "corrupt": [],
             "lost": [],
-            "mirrors": [],
+            "mirrors": [NOTICE_FOR_OLDER_RELEASES],
         })
     }
 
