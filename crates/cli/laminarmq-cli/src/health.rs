@@ -214,7 +214,7 @@ fn advice(health: &Health) -> String {
         _ if !blocked.is_empty() => {
             let allowed = match may_stop {
                 [] => String::from("no node may stop now"),
-                some => format!("only one of the nodes {} may stop now", moves::list(some)),
+                some => format!("only {} may stop now", one_of(some)),
             };
             let topics = moves::list(&blocked);
             format!("{allowed}: min.insync.replicas would block writes to {topics}; lower it first")
@@ -224,8 +224,15 @@ fn advice(health: &Health) -> String {
             "a node that stops takes partitions or the metadata offline: they have fewer than three replicas",
         ),
         some => format!(
-            "one of the nodes {} may stop now; the others have data with fewer than three replicas",
-            moves::list(some)
+            "{} may stop now; the others have data with fewer than three replicas",
+            one_of(some)
         ),
+    }
+}
+
+fn one_of(nodes: &[i32]) -> String {
+    match nodes {
+        [node] => format!("node {node}"),
+        _ => format!("one of the nodes {}", moves::list(nodes)),
     }
 }
