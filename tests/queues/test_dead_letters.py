@@ -22,10 +22,7 @@ def test_a_letter_is_stored_whatever_its_destination_allows_producers(node):
 
 def test_a_queue_stores_no_letter_where_retention_would_delete_it(node):
     queue = Queue.create([node], "careful")
-    change = ["topic", "alter-config", "dlq.careful", "-c", "queue.enable=false"]
-    refusal = node.run(*change, status=1).stderr
-    assert "retention also deletes" in refusal and "--yes" in refusal
-    assert "retention also deletes" in node.run(*change, "--yes").stderr
+    assert "retention also deletes" in node.run("topic", "alter-config", "dlq.careful", "-c", "queue.enable=false").stderr
     queue.send("job")
     queue.finish_all(queue.take(1), "reject")
     eventually("the cause", lambda: "dlq.careful is not a queue" in str(queue.describe()["problems"]))

@@ -46,21 +46,9 @@ const ADVICE = [
     "restore $1 from point $2 under a new name",
   ],
   [/\(--as\)/, "in “New name”"],
-  [/\(--(at|point)\)/, "in “From”"],
-  [/add --(allow-partial|without \S+) to accept that/, "accept that under “More options”"],
+  [/\(--at\)/, "in “From”"],
   [/\(--(allow-partial|history)\)/g, "under “More options”"],
 ];
-
-/** What a restore may lack, by the field of the request that accepts it. */
-const CONSENTS = {
-  allow_partial: "Allow a partial point",
-  without_schemas: "Go on if a schema cannot be restored",
-  without_dead_letters: "Go on if the dead letters cannot be restored",
-};
-
-/** @param {Values} values */
-const consentsIn = (values) =>
-  Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, values[name] === "true"]));
 
 /** @param {string} text */
 const sentence = (text) => `${capitalized(reworded(text, ADVICE))}.`;
@@ -85,12 +73,10 @@ const restoreFields = (values) => [
   choice("Offsets of consumer groups", "groups", GROUPS, values.groups),
   h(
     "details",
-    { open: Object.values(consentsIn(values)).includes(true) || Boolean(values.history) },
+    { open: values.partial === "true" || Boolean(values.history) },
     h("summary", {}, "More options"),
     stack(
-      Object.entries(CONSENTS).map(([name, label]) =>
-        checkbox(label, name, values[name] === "true"),
-      ),
+      checkbox("Allow a partial point", "partial", values.partial === "true"),
       field("History", "history", { placeholder: "that of this cluster", value: values.history }),
     ),
   ),
@@ -111,7 +97,7 @@ export function restoreTopic(values, onStart) {
       point: entered.point ? Number(entered.point) : undefined,
       // The field has whole seconds, and a point within that second counts.
       at_ms: entered.time ? parseTime(entered.time) + 999 : undefined,
-      ...consentsIn(entered),
+      allow_partial: entered.partial === "true",
       groups: entered.groups ? entered.groups === "true" : undefined,
     };
     const plan = await requestRestore({ ...wanted, dry_run: true });

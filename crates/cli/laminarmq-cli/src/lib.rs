@@ -18,7 +18,6 @@ mod brokers;
 mod cluster;
 mod command;
 mod confirm;
-mod confirm_new;
 mod confirm_time;
 mod connections;
 mod consume;

@@ -24,19 +24,12 @@ pub struct FeatureLevel(pub u16);
 
 /// An addition that the previous release does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Feature {
-    /// The request that stores the copy of a schedule.
-    CopiedSchedules,
-    /// The requests that compare passwords.
-    PasswordComparison,
-}
+pub enum Feature {}
 
 impl Feature {
     /// The level that the feature belongs to.
     pub const fn level(self) -> FeatureLevel {
-        match self {
-            Self::CopiedSchedules | Self::PasswordComparison => FeatureLevel(27),
-        }
+        match self {}
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use laminarmq_admin::acls::Acl;
 use laminarmq_admin::spread::Nodes;
-use laminarmq_admin::users::{self, DeleteError, DeletePlan, Rights};
+use laminarmq_admin::users::{self, DeletePlan};
 use laminarmq_client::Client;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
@@ -20,10 +20,9 @@ use crate::{BrokerArgs, JsonArgs, login, spellings};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq user delete shop            list the user and its ACLs, and ask
-  laminarmq user delete shop billing --delete-acls --yes
+  laminarmq user delete shop billing --yes
 
-If a user has rights, a flag must say whether they go, because they also apply to a new user, a
-certificate or a token with the same name. Its denials always remain.";
+The ACLs of a user remain, and apply to a new user, a certificate or a token with the same name.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -33,12 +32,6 @@ pub(crate) struct DeleteArgs {
     /// Succeed if a user does not exist
     #[arg(long)]
     if_exists: bool,
-    /// Also delete the ACLs that allow something to the users
-    #[arg(long)]
-    delete_acls: bool,
-    /// Keep them, for a later user, a certificate or a token with the same name
-    #[arg(long, conflicts_with = "delete_acls")]
-    keep_acls: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -55,16 +48,7 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
             .map(String::as_str)
             .collect::<BTreeSet<_>>(),
     );
-    let rights =
-        (args.delete_acls.then_some(Rights::Delete)).or(args.keep_acls.then_some(Rights::Keep));
-    let own = login::effective(&client).user;
-    let own = own.as_deref();
-    let plans = users::plan_delete(&client, &names, rights, own).await;
-    let plans = plans.map_err(|error| match error {
-        DeleteError::Undecided(doubt) => Failure::from(doubt),
-        DeleteError::OwnRights(_) => Failure::failed(error),
-        DeleteError::Client(error) => error.into(),
-    })?;
+    let plans = users::plan_delete(&client, &names).await?;
     let mut out = Out::stdout();
     for name in names
         .iter()
@@ -82,6 +66,8 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     if plans.is_empty() {
         return out.flush();
     }
+    let own = login::effective(&client).user;
+    let own = own.as_deref();
     let question = format!("Delete {}?", human::plural(plans.len() as u64, "user"));
     let decision = args
         .confirm
@@ -106,14 +92,9 @@ fn page(plans: &[DeletePlan], own: Option<&str>) -> Page {
         } else {
             format!("user `{name}` to delete")
         });
-        for (title, acls) in [
-            ("these ACLs go:", &plan.deleted_acls),
-            ("these ACLs remain:", &plan.remaining_acls),
-        ] {
-            if !acls.is_empty() {
-                page.line(title);
-                page.table(rule::table(acls));
-            }
+        if !plan.remaining_acls.is_empty() {
+            page.line("these ACLs remain:");
+            page.table(rule::table(&plan.remaining_acls));
         }
     }
     page
@@ -155,8 +136,7 @@ async fn delete(
 
 fn result(plan: &DeletePlan, is_deleted: bool) -> Value {
     let remaining: Value = plan.remaining_acls.iter().map(rule::json).collect();
-    let deleted: Value = plan.deleted_acls.iter().map(rule::json).collect();
-    json!({ "user": plan.name, "deleted": is_deleted, "deleted_acls": deleted, "remaining_acls": remaining })
+    json!({ "user": plan.name, "deleted": is_deleted, "remaining_acls": remaining })
 }
 
 fn note_remaining(plan: &DeletePlan) {

@@ -22,9 +22,8 @@ use super::Cli;
 use crate::config::file;
 
 /// Commands that delete data. They are never suggested for a misspelt command.
-const DESTRUCTIVE: [&str; 14] = [
+const DESTRUCTIVE: [&str; 13] = [
     "clear",
-    "confirm-new",
     "confirm-time",
     "decommission",
     "delete",

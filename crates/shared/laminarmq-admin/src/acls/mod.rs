@@ -32,17 +32,14 @@ pub struct CreatePlan {
     pub existing: Vec<Acl>,
 }
 
-/// Fails if an ACL can never match.
+/// Fails if a denial can never match.
 pub async fn plan_create(
     admin: &Admin,
     selection: &Selection,
     permission: i8,
 ) -> Result<CreatePlan, CreateError> {
     selection.check_complete()?;
-    let mut wanted = selection.expand(permission);
-    if !admin.has_control().await? {
-        wanted = wanted.into_iter().map(Acl::for_kafka).collect();
-    }
+    let wanted = selection.expand(permission);
     if let Some(flaw) = first_flaw(admin, &wanted).await {
         return Err(flaw.into());
     }

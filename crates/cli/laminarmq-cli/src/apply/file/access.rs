@@ -28,41 +28,29 @@ const QUOTA: &str = "quota";
 pub(in crate::apply) struct Role {
     pub(in crate::apply) key: &'static str,
     pub(in crate::apply) resource_type: i8,
-    purpose: Purpose,
+    produces: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
-    Produce,
-    Consume,
-    Inspect,
-}
-
-pub(in crate::apply) const ROLES: [Role; 5] = [
+pub(in crate::apply) const ROLES: [Role; 4] = [
     Role {
         key: "produce",
         resource_type: TOPIC,
-        purpose: Purpose::Produce,
+        produces: true,
     },
     Role {
         key: "consume",
         resource_type: TOPIC,
-        purpose: Purpose::Consume,
-    },
-    Role {
-        key: "inspect",
-        resource_type: TOPIC,
-        purpose: Purpose::Inspect,
+        produces: false,
     },
     Role {
         key: "groups",
         resource_type: GROUP,
-        purpose: Purpose::Consume,
+        produces: false,
     },
     Role {
         key: "transactional-ids",
         resource_type: TRANSACTIONAL_ID,
-        purpose: Purpose::Produce,
+        produces: true,
     },
 ];
 
@@ -74,9 +62,8 @@ impl Role {
             .filter(|prefix| !prefix.is_empty());
         let selection = Selection {
             users: vec![user.to_owned()],
-            produce: self.purpose == Purpose::Produce,
-            consume: self.purpose == Purpose::Consume,
-            inspect: self.purpose == Purpose::Inspect,
+            produce: self.produces,
+            consume: !self.produces,
             patterns: vec![Pattern {
                 resource_type: self.resource_type,
                 name: prefix.unwrap_or(name).to_owned(),
@@ -104,7 +91,7 @@ pub(in crate::apply) fn is_expressible(acl: &Acl) -> bool {
         && (resource_type != CLUSTER || is_cluster)
         && (resource_type != TOPIC || is_topic)
         && Operation::all().any(exists)
-        && rule::parse_host(&acl.host).is_ok_and(|host| acl.has_host(&host))
+        && rule::parse_host(&acl.host).is_ok_and(|host| host == acl.host)
 }
 
 /// The same for the owner of a quota.
