@@ -169,7 +169,8 @@ def test_later_files_override_key_by_key(unchanged, tmp_path):
 def test_a_loss_or_a_conflict_prevents_all_changes(secured, tmp_path):
     apply(secured, write(tmp_path, '[topics.a]\npartitions = 2\nretention = "forever"\nschema = "order.avsc"'))
     append_old(secured, "a", 3)
-    before = export(secured)
+    assert "--schemas DIR" in secured.run("cluster", "export", status=1).stderr
+    before = export(secured, "--allow-partial")
     write(tmp_path, json.dumps(ORDER | {"fields": [{"name": "new", "type": "long"}]}), "other.avsc")
     for text, cause in [
         ("[topics.a]", "loses up to 3 records"),
@@ -185,9 +186,9 @@ def test_a_loss_or_a_conflict_prevents_all_changes(secured, tmp_path):
     ]:
         result = secured.run("apply", write(tmp_path, f"[topics.0]\n{text}"), "--yes", status=1)
         assert cause in result.stderr
-        assert export(secured) == before
+        assert export(secured, "--allow-partial") == before
     apply(secured, write(tmp_path, "[topics.a]"), "--allow-data-loss")
-    assert export(secured)["topics"] == {"a": {"partitions": 2}}
+    assert export(secured, "--allow-partial")["topics"] == {"a": {"partitions": 2}}
 
 
 def test_a_schema_precedes_the_topic_that_requires_it(unchanged, tmp_path):
@@ -213,15 +214,17 @@ def test_state_of_operations_is_neither_changed_nor_exported(tmp_path):
         node.flags = ["--default-retention", "1d"]
         node.restart()
         assert apply(node, path, "--check")["changes"] == []
-        assert export(node) == {"topics": {"a": {"partitions": 1}}, "queues": {"q": {"partitions": 1}}}
+        # The topic keeps the default retention of its creation.
+        assert export(node) == {"topics": {"a": {"partitions": 1, "retention": "30d"}}, "queues": {"q": {"partitions": 1}}}
 
 
 def test_denials_pruning_and_passwords(secured, tmp_path, monkeypatch):
     apply(secured, write(tmp_path, BASE))
     path = write(tmp_path, '[users.shop]\npassword-env = "SHOP_PASSWORD"\nconsume = ["audit.*"]')
     assert "--yes" in secured.run("apply", path, status=1).stderr
-    monkeypatch.setenv("SHOP_PASSWORD", "another password")
     apply(secured, path, "--yes")
+    monkeypatch.setenv("SHOP_PASSWORD", "another password")
+    assert "--set-passwords" in secured.run("apply", path, "--yes", status=1).stderr
     assert secured.send("GET", "/v1/topics", login=("shop", PASSWORD)).status == 200
     assert titles(apply(secured, path, "--set-passwords")) == ["alter user shop"]
     assert secured.send("GET", "/v1/topics", login=("shop", "another password")).status == 200
@@ -235,7 +238,7 @@ def test_denials_pruning_and_passwords(secured, tmp_path, monkeypatch):
     assert "declare no users" in secured.run("apply", "-", "--prune", input="", status=1).stderr
     pruned = apply(secured, write(tmp_path, ""), "--prune", "--yes")
     assert titles(pruned) == ["delete quota the default client id", "delete acl shop", "delete user shop"]
-    assert export(secured).keys() == {"topics", "queues"}
+    assert export(secured, "--schemas", "schemas").keys() == {"topics", "queues"}
 
 
 def test_pruning_keeps_the_caller_and_what_a_mirror_owns(secured, tmp_path):
@@ -411,12 +414,11 @@ def test_the_last_acl_of_a_resource_needs_a_confirmation_if_that_opens_it(tmp_pa
         apply(node, granting("a*"), "--yes")
 
 
-def test_an_export_warns_of_a_long_default_retention(tmp_path):
+def test_an_export_declares_a_long_default_retention(tmp_path):
     with cluster(tmp_path / "node", flags=["--default-retention", "30d"]) as [node]:
         apply(node, write(tmp_path, '[topics.a]\n[topics.b]\nretention = "30d"\n[queues.q]'))
-        exported = node.run("cluster", "export")
-        assert 'retention = "30d" of 1 topic, such as `a`' in exported.stderr
-        assert tomllib.loads(exported.stdout)["topics"]["a"] == {"partitions": 1}
+        topic = {"partitions": 1, "retention": "30d"}
+        assert export(node)["topics"] == {"a": topic, "b": topic}
 
 
 def test_the_size_limit_and_the_right_for_dead_letters(secured, tmp_path):

@@ -85,8 +85,8 @@ def test_the_requests_of_a_run_without_changes_grow_only_with_the_pages(tmp_path
             before = requests(node)
             assert apply(node, path, *login)["changes"] == []
             counts.append(requests(node) - before)
-        # The second page needs a connection and a login.
-        assert counts[1] <= counts[0] + 6, counts
+        # The second page needs a connection and a login. So do the two requests that compare the passwords of 16 users.
+        assert counts[1] <= counts[0] + 6 * (1 + 2 * (500 // 16)), counts
 
 
 def check_with_kafka(kafka, tmp_path):

@@ -68,7 +68,7 @@ def compaction_without_space(directory):
             node.append(path, [{"key": str(number % 2), "value": "v" * 500_000}])
         with open(disk / "filler", "wb") as filler:
             os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (8 << 20))
-        node.run("topic", "alter-config", "state", "-c", "cleanup.policy=compact")
+        node.run("topic", "alter-config", "state", "-c", "cleanup.policy=compact", "--yes")
         # A start checks at once.
         yield node.restart()
         (disk / "filler").unlink()

@@ -75,7 +75,9 @@ def test_a_store_that_hangs_stops_neither_deletions_nor_the_shutdown(tmp_path, s
             node.append(node.create("t"), [{"value": "v"}])
             node.run("topic", "delete", "t")
             wait_for_log(node, "records that the backup may lack")
-            node.stop()
+            node.process.terminate()
+            assert node.process.wait(60) == 1
+            assert "the backup may lack the latest records" in node.log()
     finally:
         released.set()
 

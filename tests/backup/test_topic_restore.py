@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from tests.harness.backups import Backup
-from tests.harness.clusters import cluster, healthy, known_to_all
+from tests.harness.clusters import cluster, confirm_new, healthy, known_to_all
 from tests.harness.disks import small_disk
 from tests.harness.nodes import ADMIN, Node, kafka_settings
 from tests.harness.queues import Queue
@@ -146,7 +146,10 @@ def test_existing_dead_letters_are_not_replaced(node):
 
     node.run("queue", "delete", "dlq.kept", "--yes")
     Queue.create([node], "dlq.kept").send("new")
-    assert any("topic restore dlq.kept --point" in warning for warning in restore(node, "kept")["warnings"])
+    error = refusal(node, "kept")
+    assert "topic restore dlq.kept --point" in error and "--without dead-letters" in error
+    warnings = restore(node, "kept", "--without", "dead-letters")["warnings"]
+    assert any("topic restore dlq.kept --point" in warning for warning in warnings)
     assert values(queue.dead_letters.take(1)) == ["new"]
 
 
@@ -165,9 +168,12 @@ def test_missing_schemas_return_with_their_ids(node):
     registry.register("typed-key", "int")
     replaced = registry.everything()
 
-    assert restore(node, "typed", "--dry-run")["schemas"] == 3
+    for flags in ["--dry-run"], []:
+        error = refusal(node, "typed", *flags)
+        assert "typed-key" in error and "--without schemas" in error
+    assert restore(node, "typed", "--without", "schemas", "--dry-run")["schemas"] == 3
     assert registry.everything() == replaced
-    [warning] = restore(node, "typed")["warnings"]
+    [warning] = restore(node, "typed", "--without", "schemas")["warnings"]
     assert "typed-key" in warning
     assert registry.everything() == sorted(before + replaced, key=lambda it: it["subject"])
     assert registry.get("subjects/typed-value/versions") == [2]
@@ -301,7 +307,9 @@ def test_another_cluster_restores_a_compacted_topic(tmp_path):
         old.run("topic", "alter-config", "table", "-c", "backup.enable=true")
         history = point(old)["history"]
         latest = {it[2]: it for it in contents(old, "table")[0][2]}
-    with cluster(tmp_path / "new", flags=backup.flags()) as [new]:
+    with cluster(tmp_path / "new", flags=backup.flags(), is_awaited=False) as [new]:
+        eventually("the other history", lambda: history in str(new.get("cluster")["problems"]))
+        confirm_new([new])
         assert "no complete point" in refusal(new, "table")
         restore(new, "table", "--history", history)
         assert {it[2]: it for it in contents(new, "table")[0][2]} == latest

@@ -3,13 +3,14 @@
 import contextlib
 import shutil
 from collections.abc import Iterator
+from http.client import HTTPResponse
 from pathlib import Path
 
 import pytest
 
 from tests.harness.clusters import cluster, healthy
 from tests.harness.marks import long, slow
-from tests.harness.nodes import ADMIN, Node, kafka_settings, reserved_port, supervised, wait_for_log
+from tests.harness.nodes import ADMIN, LINES, Node, kafka_settings, reserved_port, supervised, wait_for_log
 from tests.harness.waiting import eventually
 
 
@@ -75,6 +76,10 @@ def begin_second_cluster(first: Node) -> None:
     assert kinds(first) == []
 
 
+def append_to_orders(node: Node) -> HTTPResponse:
+    return node.send("POST", "/v1/topics/orders/records", {"value": "later"}, LINES)
+
+
 def save_records(first: Node, member: Node) -> None:
     run(first, "topic", "copy", "orders", "saved", "--to-brokers", member.kafka, "--to-command-config", settings_file(member))
     assert values(member, "saved") == ["new"]
@@ -86,7 +91,8 @@ def rejoin(nodes: list[Node], directory: Path) -> None:
     shutil.rmtree(first.directory / "data")
     first.start("--join", nodes[1].peer, *token_flags(nodes[1], directory)).ready()
     healthy(nodes)
-    assert values(first, "orders") == ["old"]
+    assert "new" not in values(first, "orders")
+    assert values(first, "orders")[0] == "old"
 
 
 @pytest.mark.parametrize("logins", [slow(False), slow(True)])
@@ -100,8 +106,13 @@ def test_majority_goes_on_and_the_step_of_health_works(tmp_path: Path, logins: b
         third.start().ready()
         assert values(second.ready(), "orders") == ["old"]
         assert first.send("GET", "/readyz").status == 200
-        assert "begun a second cluster" in run(first, "cluster", "health", status=1)
+        report = run(first, "cluster", "health", status=1)
+        assert "begun a second cluster" in report and "confirm-new" in report
+        assert "may have begun a second cluster" in append_to_orders(first).data["detail"]
+        assert append_to_orders(second).status == 200, "an established node goes on"
         save_records(first, second)
+        run(first, "cluster", "confirm-new")
+        assert append_to_orders(first).status == 200
         rejoin(nodes, tmp_path)
 
 

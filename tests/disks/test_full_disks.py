@@ -26,8 +26,8 @@ KEPT = 20
 TRIM = ["topic", "trim", "t", "--to", "end"]
 REMEDIES = {
     "trim": ["topic", "trim", "t", "--to", f"-{KEPT}"],
-    "size": ["topic", "alter-config", "t", "-c", "retention.bytes=2MiB"],
-    "age": ["topic", "alter-config", "t", "-c", "retention=1d"],
+    "size": ["topic", "alter-config", "t", "-c", "retention.bytes=2MiB", "--yes"],
+    "age": ["topic", "alter-config", "t", "-c", "retention=1d", "--yes"],
     "delete": ["topic", "delete", "ballast"],
 }
 
@@ -144,7 +144,7 @@ def test_size_limit_that_is_set_later_applies_inside_a_segment(tmp_path):
     with cluster(tmp_path) as [node]:
         node.create("t")
         assert all(write(node, number) for number in range(150))
-        node.run("topic", "alter-config", "t", "-c", "retention.bytes=3MiB")
+        node.run("topic", "alter-config", "t", "-c", "retention.bytes=3MiB", "--yes")
         # The limit ends inside a batch, and the new write segment may have 1 MiB of preallocated zeros.
         eventually("the limit", lambda: stored() < (4 << 20) + 100_000, seconds=120)
         assert stored() >= 3 << 20

@@ -9,13 +9,13 @@ import subprocess
 import time
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from tests.harness.clusters import cluster, healthy, known_to_all
 from tests.harness.marks import slow
 from tests.harness.nodes import kafka_settings
 from tests.harness.programs import BINARY
-from tests.harness.records import next_records, values
+from tests.harness.records import next_records, send, values
 from tests.harness.scenes import HOUR_MS, edit, weekend_passes
 from tests.harness.waiting import eventually
 
@@ -32,7 +32,8 @@ def test_health_names_the_remedy_if_a_downtime_holds_back_retention(tmp_path):
         problems, [reminder] = clock_findings(node)
         assert not problems and "cluster confirm-time" in reminder
 
-        node.append(old, [{"value": "of Sunday", "timestamp": time.time_ns() // 10**6 - 24 * HOUR_MS}])
+        # An append over HTTP rejects a record that is older than the retention.
+        assert not send(Producer(kafka_settings(node)), "old", "of Sunday", timestamp=time.time_ns() // 10**6 - 24 * HOUR_MS)
         node.restart()  # Retention is checked at each start.
         eventually("a failing health", lambda: clock_findings(node)[0])
         assert "held back in 1 partition" in node.run("cluster", "health", status=1).stdout

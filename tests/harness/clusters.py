@@ -61,6 +61,12 @@ def healthy(nodes):
     eventually("a healthy cluster", lambda: all(map(is_healthy, nodes)))
 
 
+def confirm_new(nodes):
+    """Makes a new cluster healthy whose backup has the points of another one."""
+    nodes[0].run("cluster", "confirm-new")
+    healthy(nodes)
+
+
 def metadata_leader(nodes, *login):
     """Returns its id."""
     quorum = nodes[0].run("kafka-metadata-quorum", *login, "describe", "--status").stdout

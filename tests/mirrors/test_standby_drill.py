@@ -133,8 +133,11 @@ class Move:
             for node in self.sources:
                 node.kill()
             self.load.events.abandon()
+            # This group has had members in the target, when that was the cluster in use.
+            refusal = self.pair.promote("--force", status=1).stderr
+            assert "`billing`" in refusal and "--keep-offsets" in refusal
             asked = time.monotonic()
-            lag = lag_of(self.pair.promote("--force", "--json").stdout)
+            lag = lag_of(self.pair.promote("--force", "--keep-offsets", "--json").stdout)
             assert time.monotonic() - lag > began, "this lag would excuse the loss of everything"
         self.restart_sources()
         print(f"{self.name}: lag {lag} s, {check_forced(self.source, self.target, self.history, asked - lag)}")

@@ -22,7 +22,10 @@ def test_a_letter_is_stored_whatever_its_destination_allows_producers(node):
 
 def test_a_queue_stores_no_letter_where_retention_would_delete_it(node):
     queue = Queue.create([node], "careful")
-    assert "retention also deletes" in node.run("topic", "alter-config", "dlq.careful", "-c", "queue.enable=false").stderr
+    change = ["topic", "alter-config", "dlq.careful", "-c", "queue.enable=false"]
+    refusal = node.run(*change, status=1).stderr
+    assert "retention also deletes" in refusal and "--yes" in refusal
+    assert "retention also deletes" in node.run(*change, "--yes").stderr
     queue.send("job")
     queue.finish_all(queue.take(1), "reject")
     eventually("the cause", lambda: "dlq.careful is not a queue" in str(queue.describe()["problems"]))

@@ -110,7 +110,7 @@ def test_a_schedule_needs_write_and_pauses_when_its_author_loses_that(tmp_path, 
         if loss == "right":
             node.call("DELETE", "acls", **right("write"))
         else:
-            node.call("DELETE", f"users/{AUTHOR[0]}")
+            node.call("DELETE", f"users/{AUTHOR[0]}", delete_acls="false")
         assert eventually("the pause", lambda: show(queue, "nightly")["pause"])["cause"] == "denied"
         eventually("the finding", lambda: findings_about(node, "nightly"))
         assert show(queue, "foreign")["pause"] is None
@@ -123,7 +123,9 @@ def test_an_export_and_a_prune_lose_no_schedule(tmp_path):
         queue = Queue.create([node], "reports")
         set_schedule(queue, "odd", YEARLY | {"headers": {"a:b": "c"}})
         login = ["--security", "sasl_plaintext", "--password-file", tmp_path / "password", "--user"]
-        exported = node.run("cluster", "export", *login, ADMIN[0])
+        refused = node.run("cluster", "export", *login, ADMIN[0], status=1)
+        assert "`a:b`" in refused.stderr and "--allow-partial" in refused.stderr and not refused.stdout
+        exported = node.run("cluster", "export", "--allow-partial", *login, ADMIN[0])
         assert "`a:b`" in exported.stderr
         set_schedule(queue, "plain", YEARLY)
         pruned = apply(node, write(tmp_path, exported.stdout), "--prune", "--yes", *login, ADMIN[0])

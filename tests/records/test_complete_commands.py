@@ -151,7 +151,8 @@ def test_the_copy_of_a_queue_repeats_no_finished_job(node, tmp_path):
     assert consumed(node, "unfinished", "-o", "start") == ["d"]
 
     node.create("archive")
-    node.run("topic", "copy", "renamed", "archive")
+    assert "--without queue-settings" in node.run("topic", "copy", "renamed", "archive", status=1).stderr
+    node.run("topic", "copy", "renamed", "archive", "--without", "queue-settings")
     node.run("topic", "copy", "renamed", "repeated", "--all-jobs")
     file = tmp_path / "jobs.jsonl"
     node.run("topic", "export", "renamed", file)

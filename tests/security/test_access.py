@@ -92,7 +92,7 @@ def test_acls_apply_on_every_node_and_to_open_streams(tmp_path):
             eventually("the deletion", lambda node=node: node.send("GET", f"/v1/{path}", login=shop).status == 403)
         admin.call("POST", path, b"hidden")
         assert [[json.loads(it["data"]).get("status") for it in stream if "data" in it] for stream in streams] == [[403]] * 3
-        admin.call("DELETE", "users/shop")
+        admin.call("DELETE", "users/shop", delete_acls="true")
         assert admin.failure("GET", "topics", login=shop)[0] == 401
 
 

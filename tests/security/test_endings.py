@@ -158,7 +158,7 @@ class UserDeleted(Ending):
 
     def end(self):
         for client in self.clients:
-            self.admin.call("DELETE", f"users/{client.user}")
+            self.admin.call("DELETE", f"users/{client.user}", delete_acls="false")
         self.on_all_nodes("users")
 
     def rejection(self, client):

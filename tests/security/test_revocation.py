@@ -51,7 +51,7 @@ class Password:
         return {"login": (user, password_of(user))}
 
     def remove(self):
-        self.admin.call("DELETE", "users/leaver")
+        self.admin.call("DELETE", "users/leaver", delete_acls="false")
 
     def outcome(self, node, user):
         try:

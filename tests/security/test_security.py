@@ -222,8 +222,9 @@ def test_logins_end_only_on_request(tmp_path):
         assert not starts(*root.login_flags(), "--end-logins")
         assert starts("--end-logins") and starts()
         assert starts(*root.login_flags()) and not starts()
-        assert starts("--tls-client-ca", root.pem)
-        assert node.log().count("the last start had --tls-principal-rules") == 1
+        assert not starts("--tls-client-ca", root.pem)
+        assert "--tls-principal-rules DEFAULT" in node.log()
+        assert starts("--tls-client-ca", root.pem, "--tls-principal-rules", "DEFAULT")
 
         # As an earlier version has written it.
         file = node.directory / "data/security/secured.json"

@@ -48,9 +48,11 @@ def test_a_session_ends_with_a_logout_a_new_password_and_the_user(tmp_path):
 
         assert "Max-Age=0" in with_cookie(nodes[1], ended, "DELETE").getheader("Set-Cookie")
         has_everywhere(ended, 401)
-        has_everywhere(kept, 200)
         first.call("PUT", "users/shop", {"password": SHOP[1]})
-        has_everywhere(kept, 401)
+        has_everywhere(kept, 200)
+        for password in "another", SHOP[1]:
+            first.call("PUT", "users/shop", {"password": password})
+            has_everywhere(kept, 401)
         last = begin()
         first.call("DELETE", "users/shop")
         has_everywhere(last, 401)

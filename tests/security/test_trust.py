@@ -94,3 +94,12 @@ def test_the_manual_lists_the_algorithms_that_work(tmp_path):
         statuses = pool.map(lambda it: node.send("GET", "/v1/session", login=it.token("shop")).status, providers.values())
         working = {name for name, status in zip(providers, statuses, strict=True) if status == 200}
     assert working == set(re.findall(r"\b(?:[RPEH]S\d{3}|EdDSA)\b", (ROOT / "docs/operations/security.md").read_text()))
+
+
+def test_console_uses_the_token_that_a_proxy_adds(tmp_path):
+    provider = Provider()
+    (tmp_path / "keys").write_text(key_set(provider))
+    with cluster(tmp_path, flags=oauth_flags(tmp_path / "keys"), logins=True) as [node]:
+        token = provider.token("anna")
+        assert [node.send("GET", "/console/has-session.json", login=login).data for login in (None, token)] == [False, True]
+        assert "anna" in node.send("GET", "/v1/session", login=token).body.decode()

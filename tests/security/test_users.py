@@ -28,4 +28,6 @@ def test_last_administrator_stays_and_each_new_user_can_log_in(tmp_path: Path) -
         # The deletion can end the login before its response.
         node.send("DELETE", "/v1/users/admin")
         assert node.failure("GET", "users")[0] == 401
-        assert node.failure("DELETE", "users/next", login=("next", "p"))[1] == "policy_violation"
+        assert node.failure("DELETE", "users/next", login=("next", "p"), delete_acls="false")[1] == "policy_violation"
+        response = node.send("DELETE", "/v1/users/next", login=("next", "p"), delete_acls="true")
+        assert "another administrator" in response.data["detail"]

@@ -166,10 +166,14 @@ def test_an_empty_file_is_no_set_of_defaults():
     assert "has no settings" in run("", "config", "show", "--kafka-config", "/dev/null", status=2).stderr
 
 
-def test_without_the_flag_variables_are_only_named():
-    result = run("LOG_RETENTION_MS=-1 | SSL_KEY_PASSWORD=hunter2 | HOME=/opt/kafka | BROKERS=a:1", "config", "show")
-    assert "variables KAFKA_LOG_RETENTION_MS, KAFKA_SSL_KEY_PASSWORD; add --kafka-env" in result.stderr
-    assert result.stdout == run("", "config", "show").stdout
+def test_variables_are_named_and_ignored_only_on_request():
+    given = "LOG_RETENTION_MS=-1 | SSL_KEY_PASSWORD=hunter2 | HOME=/opt/kafka | BROKERS=a:1"
+    named = "variables KAFKA_LOG_RETENTION_MS, KAFKA_SSL_KEY_PASSWORD are ignored"
+    error = run(given, "config", "show", status=2).stderr
+    assert named in error and "add --kafka-env to apply them" in error and "--kafka-env=false" in error
+    result = run(given, "config", "show", "--kafka-env=false")
+    assert named in result.stderr
+    assert result.stdout == run("", "config", "show", "--kafka-env=false").stdout
 
 
 def test_the_data_of_kafka_stays_untouched(tmp_path):

@@ -158,7 +158,9 @@ def test_tiering_is_turned_on_for_a_topic_with_records_and_off_again(node):
 
 
 def start_after_retention(node, topic, config):
-    node.run("topic", "alter-config", topic, "-c", config)
+    change = ["topic", "alter-config", topic, "-c", config]
+    assert "--yes" in node.run(*change, status=1).stderr
+    node.run(*change, "--yes")
 
     def start():
         node.run("backup", "now")
@@ -427,7 +429,7 @@ def test_the_retention_marks_an_altered_page(own_node):
     filled(own_node, "sized")
     [page] = objects_with(own_node, 1, 0)
     alter(page)
-    own_node.run("topic", "alter-config", "sized", "-c", f"retention.bytes={2 * MIB}")
+    own_node.run("topic", "alter-config", "sized", "-c", f"retention.bytes={2 * MIB}", "--yes")
     eventually("the mark", lambda: is_marked(own_node))
 
 

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer, ShareConsumer
 
 from tests.harness.backups import Backup, recover, restored, use_s3
-from tests.harness.clusters import cluster, healthy, known_to_all, metadata_leader
+from tests.harness.clusters import cluster, confirm_new, healthy, known_to_all, metadata_leader
 from tests.harness.faulty_s3 import error, faulty_s3
 from tests.harness.marks import slow
 from tests.harness.nodes import ask, kafka_settings
@@ -229,7 +229,12 @@ def test_restores_hide_aborted_and_open_transactions(tmp_path):
 @pytest.mark.slow
 def test_a_topic_is_restored_from_the_history_of_another_cluster(tmp_path):
     backup = Backup(tmp_path)
-    with cluster(tmp_path / "old", flags=flags(backup)) as [old], cluster(tmp_path / "new", 3, flags(backup)) as nodes:
+    with (
+        cluster(tmp_path / "old", flags=flags(backup)) as [old],
+        cluster(tmp_path / "new", 3, flags(backup), is_awaited=False) as nodes,
+    ):
+        eventually("all nodes", lambda: nodes[0].send("GET", "/v1/cluster").data.get("nodes") == len(nodes))
+        confirm_new(nodes)
         texts = fill(old)
         history = ask(old, "backup", "now")["history"]
         nodes[0].run("backup", "now")

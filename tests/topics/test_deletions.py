@@ -19,7 +19,7 @@ from tests.harness.nodes import Node
 from tests.harness.queues import Queue
 from tests.harness.scenes import HOUR_MS, corrupt_records, weekend_passes
 from tests.harness.terminal import QUESTION, on_terminal
-from tests.harness.tiered_topics import ENABLE, create_evicted_topic, now_ms
+from tests.harness.tiered_topics import ENABLE, create_evicted_topic, now_ms, write
 from tests.harness.tiered_topics import RECORDS as EVICTED
 from tests.harness.waiting import eventually
 
@@ -166,9 +166,10 @@ def lost_directory(_node, directory):
 @contextlib.contextmanager
 def doubted_time(_node, directory):
     with cluster(directory) as [node]:
-        path = node.create(NAME, configs={"retention.ms": HOUR_MS})
+        node.create(NAME, configs={"retention.ms": HOUR_MS})
         weekend_passes(node)
-        node.append(path, [{"value": "expired", "timestamp": now_ms() - DAY_MS}])
+        # The HTTP API would reject an expired record.
+        write(node, NAME, 1, timestamp=now_ms() - DAY_MS)
         node.restart()
         advised(node, "held back in 1 partition")
         yield advised(node, "confirm-time")
@@ -191,14 +192,14 @@ COMMANDS = [
     (f"topic trim {NAME} --to 12", topic(), "loses up to 12 records", PROCEEDS),
     (f"rpk topic trim-prefix {NAME} -o 12 --no-confirm", topic(), "deleted up to 12 records", NEVER_ASKS),
     (f"topic empty {NAME}", topic(), f"up to {ALL} records to delete", REFUSES),
-    (f"{ALTER} -c retention=7d", topic(), BY_AGE, PROCEEDS),
-    (f"{ALTER} --unset retention.ms", topic(), BY_AGE, PROCEEDS),
-    (f"{ALTER} -c retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
-    (f"{ALTER} --unset retention.bytes", UNLIMITED_SIZE, BY_SIZE, PROCEEDS),
-    (f"{ALTER} -c cleanup.policy=compact", topic(), BY_COMPACTION, PROCEEDS),
-    (f"{ALTER} --unset cleanup.policy", topic({"cleanup.policy": ""}), BY_AGE, PROCEEDS),
-    (f"{ALTER} --unset expiry.suspended", SUSPENDED, BY_AGE, PROCEEDS),
-    (f"rpk topic alter-config {NAME} --set retention.ms={7 * DAY_MS}", topic(), BY_AGE, PROCEEDS),
+    (f"{ALTER} -c retention=7d", topic(), BY_AGE, REFUSES),
+    (f"{ALTER} --unset retention.ms", topic(), BY_AGE, REFUSES),
+    (f"{ALTER} -c retention.bytes={LIMIT}", topic(), BY_SIZE, REFUSES),
+    (f"{ALTER} --unset retention.bytes", UNLIMITED_SIZE, BY_SIZE, REFUSES),
+    (f"{ALTER} -c cleanup.policy=compact", topic(), BY_COMPACTION, REFUSES),
+    (f"{ALTER} --unset cleanup.policy", topic({"cleanup.policy": ""}), BY_AGE, REFUSES),
+    (f"{ALTER} --unset expiry.suspended", SUSPENDED, BY_AGE, REFUSES),
+    (f"rpk topic alter-config {NAME} --set retention.ms={7 * DAY_MS}", topic(), BY_AGE, REFUSES),
     (f"{OF_TOPIC} --delete-config retention.ms", topic(), BY_AGE, PROCEEDS),
     (f"{OF_ALL} --add-config log.retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
     (f"{OF_ALL} --add-config log.cleanup.policy=compact", topic(), BY_COMPACTION, PROCEEDS),
@@ -206,18 +207,18 @@ COMMANDS = [
     (f"{OF_NODE} --add-config log.retention.bytes={LIMIT}", topic(), BY_SIZE, PROCEEDS),
     (f"{OF_NODE} --delete-config log.retention.bytes", UNLIMITED_NODE, BY_SIZE, PROCEEDS),
     ("backup resume-expiry", SUSPENDED, BY_AGE, REFUSES),
-    (f"queue alter {NAME} --max-bytes {LIMIT}", finished_jobs, BY_SIZE, PROCEEDS),
+    (f"queue alter {NAME} --max-bytes {LIMIT}", finished_jobs, BY_SIZE, REFUSES),
     (f"queue purge {NAME}", queue, f"{JOBS} unfinished jobs", REFUSES),
     (f"queue delete {NAME}", queue, f"{JOBS} unfinished jobs and 0 dead letters", REFUSES),
     # The user has named the only job that it removes.
     (f"queue cancel {NAME} 0-3", queue, "job 0-3", NEVER_ASKS),
-    (f"topic delete {NAME}", queue, f"include {JOBS} unfinished jobs", PROCEEDS),
-    (f"topic trim {NAME} --to 3", queue, "include 3 unfinished jobs", PROCEEDS),
+    (f"topic delete {NAME}", queue, f"include {JOBS} unfinished jobs", REFUSES),
+    (f"topic trim {NAME} --to 3", queue, "include 3 unfinished jobs", REFUSES),
     (f"topic empty {NAME}", queue, f"include {JOBS} unfinished jobs", REFUSES),
 ]
 SLOW_COMMANDS = [
     (f"{ALTER} -c {ENABLE}=false", tier(), f"with up to {EVICTED} records", REFUSES),
-    (f"{ALTER} -c retention=1ms", tier(), f"up to {EVICTED} records", PROCEEDS),
+    (f"{ALTER} -c retention=1ms", tier(), f"up to {EVICTED} records", REFUSES),
     ("backup restart --store-lost", lost_store, f"with up to {EVICTED} records", REFUSES),
     ("topic discard-corrupt t", corrupt_batch, "has lost offset 0", REFUSES),
     # These two count partitions: no file says how many records were lost, and a node holds back whole segments.

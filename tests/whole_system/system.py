@@ -111,6 +111,16 @@ class Cluster:
                 raise
             return self.run(*words, "--yes")
 
+    def restore_latest(self, topic, *flags):
+        """If the backup has several topics of this name, it takes the point that the error names for the latest one."""
+        try:
+            return self.run_confirmed("topic", "restore", topic, *flags)
+        except Refused as refusal:
+            latest = re.search(r"or (\d+) for the later one", str(refusal))
+            if not latest:
+                raise
+            return self.run_confirmed("topic", "restore", topic, *flags, "--point", latest[1])
+
     def run(self, *words):
         return self.system.run(*words, brokers=self.brokers)
 

@@ -82,6 +82,7 @@ def test_without_logins_only_the_namespace_and_named_peers_are_admitted() -> Non
     for values, rules in [
         ({}, [own, {"from": [monitoring], "ports": [{"protocol": "TCP", "port": 8080}]}]),
         ({"clients": [shop], "monitoring": []}, [own, {"from": [shop]}]),
+        ({"monitoring": None}, [own]),
     ]:
         objects = render({"networkPolicy": values})
         brokers = only("StatefulSet", objects)["spec"]["selector"]

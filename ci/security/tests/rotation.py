@@ -94,10 +94,13 @@ def managed(directory):
     old_ca = write(directory / "old.pem", secured.ca_of(nodes[0]).read_text())
     with loaded(nodes, directory, old_ca) as load:
         all_change(nodes, old_ca, [served(node, old_ca) for node in nodes])
-        # Connections that are open stay so; new ones need the new password.
-        with load.turn:
-            load.login = replace(load.login, password=secured.set_password(address, "shop", directory, "password"))
-        load.more()
+        # A replaced password ends its connections. So the new clients move to a second user, whose password then changes,
+        # and the connections of the first user stay open.
+        secured.allow(address, "till", "--produce", "--consume", "--topic", "load", "--group", "unused")
+        for verb in ("create", "password"):
+            with load.turn:
+                load.login = replace(load.login, user="till", password=secured.set_password(address, "till", directory, verb))
+            load.more()
         common.run(address, "cluster", "ca", "rotate")
         both = write(directory / "both.pem", secured.output_of(address, "cluster", "ca"))
         with load.turn:

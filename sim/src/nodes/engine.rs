@@ -262,6 +262,10 @@ impl World {
         }
         if ticks.is_multiple_of(EPOCH_TICKS) {
             self.node(id).directory.epochs.advance(&[]);
+            // Every second time, the released part is erased too, as after a deletion.
+            if ticks.is_multiple_of(2 * EPOCH_TICKS) {
+                self.running(id).journal.erase();
+            }
             self.running(id).journal.begin_checkpoint();
             self.start_checkpoint(id);
         }

@@ -121,6 +121,10 @@ impl World {
         }
         self.counts.journal_releases += 1;
         let released = self.running(id).journal.release(stepped.map(drop));
+        if released.is_ok() {
+            // An erasure goes on with the other part.
+            self.start_checkpoint(id);
+        }
         released.or_else(|error| self.failed(id, &error.to_string()))
     }
 }

@@ -119,7 +119,7 @@ class Operator:
         name, copy = self.choices.choice(["events", "archive"]), f"copy-{self.ledger.new_name()}"
         expected = self.ledger.topics[name].kept()
         self.cluster.run("backup", "now")
-        self.cluster.run("topic", "restore", name, "--as", copy)
+        self.cluster.restore_latest(name, "--as", copy)
         checks.check_records(f"the restored copy of {name}", expected, read_topic(self.cluster, copy))
         self.cluster.run("topic", "delete", copy, "--yes")
 
@@ -154,7 +154,8 @@ class Operator:
         standby.run("mirror", "status")
         for node in self.cluster.nodes:
             node.kill()
-        persistently("the promotion", lambda: standby.run(*system.mirror_words("promote"), "--force", "--yes"))
+        # The groups have had members in the standby if it was in use before. The mirror has replaced their offsets since.
+        persistently("the promotion", lambda: standby.run(*system.mirror_words("promote"), "--force", "--keep-offsets", "--yes"))
         system.stop_mirror()
         self.cluster.start()
         for topic in MIRRORED:

@@ -65,7 +65,7 @@ def deleted(life, noun, name):
 def delete_and_restore(life, noun, name):
     life.run("backup", "now")
     life.run(noun, "delete", name, "--yes")
-    life.run("topic", "restore", name)
+    life.repeat(f"the restore of {name}", lambda: life.cluster.restore_latest(name))
 
 
 OWN = {mishap.__name__: mishap for mishap in [lost_disk, lonely_leader, deleted_topic, deleted_queue]}

@@ -2,10 +2,9 @@
 
 import { aclCard, explanationCard, forAdministrators, grantAccess } from "./acls.js";
 import { get, path, send } from "./api.js";
-import { confirmDanger } from "./confirm.js";
 import { button, card, h, heading, links, notify, problem, stack, table, update } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
-import { ask, field } from "./forms.js";
+import { ask, checkbox, field } from "./forms.js";
 import { filtered } from "./live.js";
 import { loadNodes } from "./nodes.js";
 
@@ -94,8 +93,14 @@ function setPassword(reload, existing) {
  * @param {string} name
  */
 function removeUser(reload, name) {
-  const consequence = `${name} can no longer log in, and loses its connections. Its ACLs stay.`;
-  confirmDanger("Delete user", consequence, () => send("DELETE", path`users/${name}`).then(reload));
+  const fields = [
+    h("p", {}, `${name} can no longer log in, and loses its connections.`),
+    checkbox("Keep its rights, for a later user, a certificate or a token of this name", "keep"),
+  ];
+  ask({ title: "Delete user", action: "Delete user", kind: "danger" }, fields, async ({ keep }) => {
+    await send("DELETE", `${path`users/${name}`}?delete_acls=${!keep}`);
+    reload();
+  });
 }
 
 /** @type {Column<KafkaClient & {node: number}>[]} */

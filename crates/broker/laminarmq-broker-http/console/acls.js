@@ -175,7 +175,7 @@ function roleIn({ user, role, ...names }) {
 }
 
 /**
- * All rights that a producer or a consumer needs.
+ * All rights that a producer or a consumer needs, or someone who only looks at a queue.
  * @param {{user?: string, topic?: string}} given
  * @param {() => unknown} reload
  */
@@ -186,7 +186,7 @@ export function grantAccess({ user, topic }, reload) {
       field("Topic, or a prefix with *", "topic", { value: topic, required: true }),
     ),
     pair(
-      withDependent(choice("May", "role", ["produce", "consume"]), {
+      withDependent(choice("May", "role", ["produce", "consume", "inspect"]), {
         produce: field("Transactional id, or a prefix with *", "transactional_id", {
           placeholder: "none",
         }),

@@ -275,7 +275,7 @@ function pointTable(points, restore) {
       button(
         "Restore",
         () =>
-          restore({ kind: "point", point: String(point), partial: String(state === "partial") }),
+          restore({ kind: "point", point: String(point), allow_partial: `${state === "partial"}` }),
         "small",
       ),
       ["Alter", "cluster"],

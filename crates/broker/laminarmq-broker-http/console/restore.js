@@ -46,9 +46,21 @@ const ADVICE = [
     "restore $1 from point $2 under a new name",
   ],
   [/\(--as\)/, "in “New name”"],
-  [/\(--at\)/, "in “From”"],
+  [/\(--(at|point)\)/, "in “From”"],
+  [/add --(allow-partial|without \S+) to accept that/, "accept that under “More options”"],
   [/\(--(allow-partial|history)\)/g, "under “More options”"],
 ];
+
+/** What a restore may lack, by the field of the request that accepts it. */
+const CONSENTS = {
+  allow_partial: "Allow a partial point",
+  without_schemas: "Go on if a schema cannot be restored",
+  without_dead_letters: "Go on if the dead letters cannot be restored",
+};
+
+/** @param {Values} values */
+const consentsIn = (values) =>
+  Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, values[name] === "true"]));
 
 /** @param {string} text */
 const sentence = (text) => `${capitalized(reworded(text, ADVICE))}.`;
@@ -73,10 +85,12 @@ const restoreFields = (values) => [
   choice("Offsets of consumer groups", "groups", GROUPS, values.groups),
   h(
     "details",
-    { open: values.partial === "true" || Boolean(values.history) },
+    { open: Object.values(consentsIn(values)).includes(true) || Boolean(values.history) },
     h("summary", {}, "More options"),
     stack(
-      checkbox("Allow a partial point", "partial", values.partial === "true"),
+      Object.entries(CONSENTS).map(([name, label]) =>
+        checkbox(label, name, values[name] === "true"),
+      ),
       field("History", "history", { placeholder: "that of this cluster", value: values.history }),
     ),
   ),
@@ -97,7 +111,7 @@ export function restoreTopic(values, onStart) {
       point: entered.point ? Number(entered.point) : undefined,
       // The field has whole seconds, and a point within that second counts.
       at_ms: entered.time ? parseTime(entered.time) + 999 : undefined,
-      allow_partial: entered.partial === "true",
+      ...consentsIn(entered),
       groups: entered.groups ? entered.groups === "true" : undefined,
     };
     const plan = await requestRestore({ ...wanted, dry_run: true });

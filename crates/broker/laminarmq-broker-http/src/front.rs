@@ -2,6 +2,7 @@
 
 use super::api::problem::Problem;
 use super::api::{Api, read, registry};
+use super::authorization::Authorization;
 use super::console::{self, Visitor};
 use super::cookie;
 use super::login::{Claim, Login};
@@ -78,7 +79,12 @@ fn console_file(state: &AppState, api: &Api, peer: &Peer, request: &Request) -> 
     let is_known_host =
         logins != Logins::None || state.origins.check_host(request.headers()).is_ok();
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    let has_session = cookie::session(api.node(), request.headers()).is_some();
+    // A proxy for single sign-on adds a token to each request of the browser.
+    let has_token = matches!(
+        Claim::of(request.headers()),
+        Some(Claim::Header(Authorization::Bearer(_)))
+    );
+    let has_session = has_token || cookie::session(api.node(), request.headers()).is_some();
     console::file(
         request.uri().path(),
         Visitor {

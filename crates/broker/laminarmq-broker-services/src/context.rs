@@ -92,6 +92,7 @@ pub struct NodeContext {
 
     // One field for each feature that has state.
     pub backup: Option<Arc<Backup>>,
+    pub founding: crate::founding::Founding,
     pub groups: GroupsHandle,
     pub internal_topics: InternalTopics,
     pub monitoring: Arc<Monitoring>,

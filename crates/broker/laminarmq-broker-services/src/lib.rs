@@ -19,6 +19,7 @@ pub mod configs;
 mod context;
 pub mod control;
 pub mod disks;
+pub mod founding;
 pub mod groups;
 pub mod leaders;
 pub mod membership;

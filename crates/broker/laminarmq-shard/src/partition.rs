@@ -273,6 +273,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             let result = Ok(self.replica.start_offset());
             return out.push(Output::Trimmed { reply, result });
         }
+        if cause == TrimCause::Request {
+            self.roll_for_trim(to);
+        }
         self.watch_trim(to, cause);
         let this = next(token);
         let result = match self.replica.propose_trim(to, this) {
@@ -341,7 +344,19 @@ impl<O: ShardTypeConfig> Partition<O> {
             plan.trim = capacity.limit(plan.trim, unread_from, &segments, &self.replica, space);
         }
         if plan.roll && !self.batches_wait_for_room() {
-            self.replica.roll_next();
+            // An entry that only rolls has no timestamp, so it causes no further roll.
+            let has_records = segments
+                .last()
+                .is_some_and(|write| write.max_timestamp > Some(0));
+            if rules.rolls_without_append
+                && has_records
+                && self.replica.is_leader()
+                && self.has_room_for_roll()
+            {
+                self.replica.roll_now();
+            } else {
+                self.replica.roll_next();
+            }
         }
         match plan.trim.and_then(|to| self.limit_retention(to, &segments)) {
             Some(to) => self.trim(to, TrimCause::Retention, reply, token, out),

@@ -2,6 +2,8 @@
 //!
 //! Deleted records keep their space until their segment is deleted, or its other records are copied. The copy needs a sealed segment, so the
 //! leader rolls the write segment for it. While space is short, retention deletes single batches too.
+//!
+//! A small rest is copied whatever that frees, so that the records of an emptied topic leave the disk.
 
 use super::retention::RetentionTime;
 use crate::space::DiskSpace;
@@ -13,6 +15,11 @@ use std::ops::Range;
 
 /// An upper bound of the size of an entry in an index file, in bytes.
 const INDEX_ENTRY_BYTES: u64 = 64;
+
+/// A trim that leaves at most this many bytes of the write segment seals it.
+const SMALL_REST_BYTES: u64 = 1 << 20;
+/// The rest of a sealed segment is copied up to this size. It includes the batches that were in flight during the trim.
+const COPIED_REST_BYTES: u64 = 4 * SMALL_REST_BYTES;
 
 /// How much the space of deleted records is worth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +66,11 @@ impl Scarcity {
         let deleted = segment.bytes_before(start)?;
         let kept = info.store_bytes - deleted;
         let index_bytes = (info.end_index.saturating_sub(start)).saturating_mul(INDEX_ENTRY_BYTES);
-        let is_due = self.is_worth_a_copy(deleted, info);
+        // The placeholders of an earlier copy have no timestamps.
+        let is_due = self.is_worth_a_copy(deleted, info)
+            || (self == Self::Plenty
+                && kept <= COPIED_REST_BYTES
+                && segment.max_timestamp_before(start)? > Some(0));
         Ok(is_due.then_some(kept + index_bytes.min(kept)))
     }
 }
@@ -129,6 +140,14 @@ pub(super) fn trimmed_segments<E: LogEnv>(
         info,
     };
     affected.map(describe).collect()
+}
+
+/// Whether a log that starts at `first` keeps only a small rest of its write segment.
+pub(super) fn leaves_small_rest<E: LogEnv>(log: &Log<E>, first: LogIndex) -> bool {
+    log.segments().last().is_some_and(|write| {
+        first.get() > write.base_index
+            && write.store_bytes - bytes_before(log, first.get(), &write) <= SMALL_REST_BYTES
+    })
 }
 
 /// Whether the log starts far enough inside its write segment.

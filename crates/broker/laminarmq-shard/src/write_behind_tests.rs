@@ -2,16 +2,21 @@
 
 use super::tests::{Bench, ONE, QUORUM, Seen, Test, config, produce};
 use super::*;
+use crate::space::FixedSpace;
 use laminarmq::{Log, LogOptions, MemEnv, WriteBehind, poll_ready};
 use laminarmq_replica::{Flush, ReplicaConfig};
 
 /// A partition that uses the journal. It has batch 0, and batch 1 waits in memory and for its job.
 fn with_buffered_batch(disk: &MemEnv) -> Bench {
+    with_buffered_batch_on(FixedSpace::unlimited(), disk)
+}
+
+fn with_buffered_batch_on(space: Arc<FixedSpace>, disk: &MemEnv) -> Bench {
     let config = ReplicaConfig {
         write_behind: Some(WriteBehind::new(1 << 20, |_| true)),
         ..config(ONE)
     };
-    let mut bench = Bench::with(config, disk);
+    let mut bench = Bench::on(space, config, disk);
     bench.step([produce(7, 0, 0, QUORUM, 1)]);
     bench.journal();
     bench.step([produce(7, 0, 1, QUORUM, 2)]);
@@ -70,8 +75,11 @@ fn batch_with_flush_os_fails_if_it_cannot_be_written() {
 #[test]
 fn entries_are_written_before_a_state_that_refers_to_them() {
     let disk = MemEnv::new();
-    let mut bench = with_buffered_batch(&disk);
+    let space = FixedSpace::unlimited();
+    let mut bench = with_buffered_batch_on(space.clone(), &disk);
     bench.journal();
+    // While space is short, the trim does not roll the segment, which would write the entries at once.
+    space.set_full_nodes([NodeId::new(9).unwrap()].into());
     bench.step([Input::Trim {
         group: ONE,
         to: TrimTo::HighWatermark,

@@ -10,7 +10,7 @@ pub(super) mod selection;
 use clap::Subcommand;
 use laminarmq_admin::spread::Nodes;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AclCommand {
@@ -51,8 +51,11 @@ pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
 /// Waits until the nodes have a change of users or ACLs, and warns of those that do not confirm it.
 pub(super) async fn await_change(nodes: &Nodes) {
     for node in nodes.wait().await {
-        output::warn(format_args!(
-            "node {node} has not confirmed the change; it gets it as soon as it reaches the other nodes"
-        ));
+        output::warn(
+            Harmless::Retried,
+            format_args!(
+                "node {node} has not confirmed the change; it gets it as soon as it reaches the other nodes"
+            ),
+        );
     }
 }

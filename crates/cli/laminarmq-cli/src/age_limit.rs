@@ -1,17 +1,16 @@
 //! Finds the records that a topic would delete at once for their age, so that a command can reject them instead of writing them.
 
+use laminarmq_admin::expiry::{self, Expiry};
 use laminarmq_client::ClientError;
-use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 
-use crate::topic_config::{Configs, expiry_age_ms};
+use crate::topic_config::{self, Configs};
 
 /// The age at which the records of a topic expire.
 #[derive(Debug, Clone)]
 pub(crate) struct AgeLimit {
     topic: String,
-    /// `None`: no record expires for its age.
-    age_ms: Option<i64>,
+    expiry: Expiry,
 }
 
 impl AgeLimit {
@@ -19,19 +18,17 @@ impl AgeLimit {
     pub(crate) fn of(topic: &str, configs: &Configs) -> Self {
         Self {
             topic: topic.to_owned(),
-            age_ms: expiry_age_ms(configs),
+            expiry: topic_config::expiry(configs),
         }
     }
 
     /// The oldest timestamp that the topic retains. `None`: it retains all.
     pub(crate) fn oldest_ms(&self, now_ms: i64) -> Option<i64> {
-        self.age_ms.map(|age_ms| now_ms - age_ms)
+        self.expiry.oldest_ms(now_ms)
     }
 
     pub(crate) fn is_expired(&self, timestamp: i64, now_ms: i64) -> bool {
-        // A negative timestamp stands for none.
-        self.oldest_ms(now_ms)
-            .is_some_and(|oldest_ms| (0..oldest_ms).contains(&timestamp))
+        self.expiry.is_expired(timestamp, now_ms)
     }
 
     /// The reason why an import or a copy stops.
@@ -42,22 +39,13 @@ impl AgeLimit {
         );
         Failure::failed(what).hint(format_args!(
             "use a new topic, or keep all records with `{}` and run the same command again",
-            self.lifting_command()
+            expiry::lifting_command(&self.topic)
         ))
     }
 
     /// The reason why one record is rejected.
     pub(crate) fn rejection(&self) -> ClientError {
-        ClientError::NoRecord(format!(
-            "its timestamp is older than the retention of `{}`, which would delete it at once; `{}` keeps all records",
-            self.topic,
-            self.lifting_command()
-        ))
-    }
-
-    fn lifting_command(&self) -> String {
-        let topic = shell_operand(&self.topic);
-        format!("laminarmq topic alter-config -c retention=none {topic}")
+        ClientError::NoRecord(expiry::rejection(&self.topic))
     }
 }
 

@@ -8,7 +8,7 @@ use laminarmq_client::BrokerAddress;
 use laminarmq_load::{Check, Goal, Plan, Target};
 use laminarmq_text::development_build;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 
 use super::produce::parse_acks;
 use super::{BrokerArgs, JsonArgs};
@@ -223,7 +223,7 @@ pub fn run(args: BenchArgs) -> Result<(), Failure> {
     };
     let bootstrap = args.brokers.bootstrap()?;
     if let Some(notice) = development_build::NOTICE {
-        output::warn(notice);
+        output::warn(Harmless::Advice, notice);
     }
     let options = bootstrap.options(&laminarmq_client::ClientOptions::default());
     laminarmq_load::run(&plan, &bootstrap.addresses, options)

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use clap::Args;
 use laminarmq_client::{Client, ClientOptions, Isolation};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use super::bootstrap::{Bootstrap, Source};
 use super::login::{Layers, LoginArgs, Settings, TargetLoginArgs};
@@ -212,9 +212,12 @@ impl Choice {
             Some(profile) => {
                 let has_login = profile.saved != Settings::default();
                 let login = if has_login { ", and not its login" } else { "" };
-                output::warn(format_args!(
-                    "{brokers_name} overrides {profile_name}: using {given}, not {profile}{login}"
-                ));
+                output::warn(
+                    Harmless::Advice,
+                    format_args!(
+                        "{brokers_name} overrides {profile_name}: using {given}, not {profile}{login}"
+                    ),
+                );
             }
             None => {}
         }

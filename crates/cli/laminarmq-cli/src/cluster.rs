@@ -10,10 +10,11 @@ use laminarmq_control::health::{Finding, Kind, NodeReport, Severity};
 use laminarmq_control::messages::{Description, NodeState, Request};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::apply::export::{self, ExportArgs};
+use super::confirm_new::{self, ConfirmNewArgs};
 use super::confirm_time::{self, ConfirmTimeArgs};
 use super::demo::{self, DemoArgs};
 use super::discard_lost::{self, DiscardLostArgs};
@@ -83,6 +84,9 @@ pub(super) enum ClusterCommand {
     /// Let records expire by a clock that has jumped, or after a long downtime
     #[command(after_help = confirm_time::EXAMPLES)]
     ConfirmTime(ConfirmTimeArgs),
+    /// Say that a cluster which has begun in an empty directory is meant to be new
+    #[command(after_help = confirm_new::EXAMPLES)]
+    ConfirmNew(ConfirmNewArgs),
     /// Recover the data of a cluster after the loss of most nodes, or from backups
     #[command(after_help = recover::EXAMPLES)]
     Recover(RecoverArgs),
@@ -108,6 +112,9 @@ pub(super) struct HealthArgs {
     /// Repeat the check until the cluster is healthy or this time has passed
     #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
     wait: Option<Duration>,
+    /// Fail only for problems of these kinds, such as no_controller or node_down
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = health::parse_kind)]
+    only: Vec<Kind>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -129,6 +136,7 @@ impl ClusterCommand {
             Self::FinalizeUpgrade(args) => args.json.json,
             Self::DiscardLost(args) => args.json.json,
             Self::ConfirmTime(args) => args.json.json,
+            Self::ConfirmNew(args) => args.json.json,
             Self::Recover(args) => args.json.json,
             Self::Drain(args) | Self::Remove(args) => args.common.json.json,
             Self::Rebalance(args) => args.json.json,
@@ -146,6 +154,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
             health::run(
                 &args.cluster.brokers,
                 args.wait.unwrap_or_default(),
+                &args.only,
                 args.cluster.json.json,
             )
             .await
@@ -158,6 +167,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::FinalizeUpgrade(args) => finalize_upgrade::run(&args).await,
         ClusterCommand::DiscardLost(args) => discard_lost::run(&args).await,
         ClusterCommand::ConfirmTime(args) => confirm_time::run(&args).await,
+        ClusterCommand::ConfirmNew(args) => confirm_new::run(&args).await,
         ClusterCommand::Recover(args) => (data_dirs::get().recover)(&args),
         ClusterCommand::Token(args) => token::run(args).await,
         ClusterCommand::Ca(args) => authority::run(args).await,
@@ -273,9 +283,10 @@ impl Info {
             if let Err(error) = usage
                 && !self.silent.contains_key(node)
             {
-                output::warn(format_args!(
-                    "the disk usage of node {node} is unknown: {error}"
-                ));
+                output::warn(
+                    Harmless::Found,
+                    format_args!("the disk usage of node {node} is unknown: {error}"),
+                );
             }
         }
     }

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _};
 use clap::Args;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 
 use super::JsonArgs;
 
@@ -64,16 +64,42 @@ impl ConfirmArgs {
         !self.yes && !self.dry_run && can_ask() && io::stderr().is_terminal()
     }
 
-    /// Warns of each loss, and asks `question` if there is one. Without a terminal it proceeds, because scripts use these commands
-    /// without `--yes`.
+    /// As [`Self::warn_and_ask`], for losses that are a side effect of the command. Without a terminal, only `--yes` accepts them.
+    pub(super) fn require_consent(self, losses: &[String], question: &str) -> Decision {
+        match self.warn_and_ask(losses, question) {
+            Decision::Apply if !losses.is_empty() && !self.yes && !self.asks_of_losses() => {
+                Decision::Declined
+            }
+            decision => decision,
+        }
+    }
+
+    /// Warns of each loss, and asks `question` if there is one. Without a terminal it proceeds, so the losses must be what the command
+    /// is for.
     pub(super) fn warn_and_ask(self, losses: &[String], question: &str) -> Decision {
-        losses.iter().for_each(output::warn);
+        for loss in losses {
+            output::warn(Harmless::Decided, loss);
+        }
         if self.dry_run {
             Decision::DryRun
         } else if losses.is_empty() || !self.asks_of_losses() || ask(question) {
             Decision::Apply
         } else {
             Decision::Declined
+        }
+    }
+
+    /// Confirms a deletion that has the `requested` losses, and perhaps `side_effects`.
+    pub(super) fn confirm_deletion(
+        self,
+        side_effects: Vec<String>,
+        requested: Vec<String>,
+        question: &str,
+    ) -> Decision {
+        if side_effects.is_empty() {
+            self.warn_and_ask(&requested, question)
+        } else {
+            self.require_consent(&[side_effects, requested].concat(), question)
         }
     }
 }

@@ -11,7 +11,7 @@ use laminarmq_control::health::Kind;
 use laminarmq_control::messages::BlockedNode;
 use laminarmq_control::tokens::Adoption;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::bootstrap::RETRY_PAUSE;
@@ -34,12 +34,24 @@ const DETAILED: [Kind; 12] = [
     Kind::OverdueTransaction,
 ];
 
+pub(super) fn parse_kind(text: &str) -> Result<Kind, &'static str> {
+    let kind = serde_json::from_value(text.trim().into()).ok();
+    kind.filter(|kind| json!(kind) == text.trim())
+        .ok_or("the kinds are those of `laminarmq cluster health --json`, such as node_down")
+}
+
+/// Without kinds in `only`, all problems count.
+fn passes(health: &Health, only: &[Kind]) -> bool {
+    !(health.problems()).any(|problem| only.is_empty() || only.contains(&problem.kind))
+}
+
 pub(super) async fn run(
     brokers: &BrokerArgs,
     wait: Duration,
+    only: &[Kind],
     as_json: bool,
 ) -> Result<(), Failure> {
-    let health = check_until_healthy(brokers, wait).await?;
+    let health = check_until_healthy(brokers, wait, only).await?;
     let mut out = Out::stdout();
     if as_json {
         out.json(&health_json(&health))?;
@@ -49,23 +61,28 @@ pub(super) async fn run(
     }
     out.flush()?;
     if let Some(reason) = health.seen.denials.values().next() {
-        output::warn(format_args!(
-            "disks, memory and other users' topics were not checked: {reason}"
-        ));
+        output::warn(
+            Harmless::Found,
+            format_args!("disks, memory and other users' topics were not checked: {reason}"),
+        );
     }
-    if health.is_healthy() {
+    if passes(&health, only) {
         return Ok(());
     }
     Err(Failure::failed("the cluster is not healthy").hint(health.hint()))
 }
 
 /// Returns the last result. It also waits for brokers that do not accept connections yet.
-async fn check_until_healthy(brokers: &BrokerArgs, wait: Duration) -> Result<Health, Failure> {
+async fn check_until_healthy(
+    brokers: &BrokerArgs,
+    wait: Duration,
+    only: &[Kind],
+) -> Result<Health, Failure> {
     let began = clock::now();
     loop {
         let result = check(brokers).await;
         let is_final = match &result {
-            Ok(health) => health.is_healthy(),
+            Ok(health) => passes(health, only),
             Err(failure) => matches!(failure, Failure::Usage(_)),
         };
         if is_final || clock::now() - began >= wait {

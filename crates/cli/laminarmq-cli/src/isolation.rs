@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_client::{Client, ClientError, Isolation, Topic, clock};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use crate::BrokerArgs;
 
@@ -96,13 +96,16 @@ pub(super) fn check_complete(what: &str, open_transactions: &[i32]) -> Result<()
 
 fn warn(topic: &Topic, unstable: &BTreeMap<i32, Range<i64>>) {
     for (partition, offsets) in unstable {
-        output::warn(format_args!(
-            "partition {partition} of `{}` has an open transaction: offsets {} to {} are not read; \
+        output::warn(
+            Harmless::Found,
+            format_args!(
+                "partition {partition} of `{}` has an open transaction: offsets {} to {} are not read; \
              run the same command again after it has ended",
-            topic.name,
-            offsets.start,
-            offsets.end - 1
-        ));
+                topic.name,
+                offsets.start,
+                offsets.end - 1
+            ),
+        );
     }
 }
 

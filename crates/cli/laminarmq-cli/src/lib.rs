@@ -18,6 +18,7 @@ mod brokers;
 mod cluster;
 mod command;
 mod confirm;
+mod confirm_new;
 mod confirm_time;
 mod connections;
 mod consume;

@@ -6,33 +6,30 @@ use laminarmq_admin::configs::{ConfigPlan, plan_configs};
 use laminarmq_admin::losses::JobLoss;
 use laminarmq_client::{Client, ClientError, SettingChange};
 use laminarmq_control::losses::{ConfigLoss, ConfigLosses, ConfigTarget, LossCause};
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::human;
 
 use crate::values::quantity;
 
 pub(crate) const CONFIG_QUESTION: &str = "Change the configs, and delete these records?";
 
-/// Warns if the nodes do not respond. The change itself reports other errors, and it may be how an operator frees a full disk.
+/// The change itself reports invalid configs.
 pub(crate) async fn plan_change(
     client: &Client,
     target: ConfigTarget,
     changes: &[SettingChange],
 ) -> ConfigPlan {
-    let plan = plan_configs(client, target, changes.to_vec()).await;
-    if plan.uncounted.as_ref().is_some_and(ClientError::retriable) {
-        output::warn(
-            "no node has said whether this change deletes records; see `laminarmq cluster health`",
-        );
-    }
-    plan
+    plan_configs(client, target, changes.to_vec()).await
 }
 
-pub(crate) async fn of_change(
-    client: &Client,
-    target: ConfigTarget,
-    changes: &[SettingChange],
-) -> ConfigLosses {
-    plan_change(client, target, changes).await.losses
+/// Sentences about what a change deletes, or may delete.
+pub(crate) fn describe_plan(plan: &ConfigPlan) -> Vec<String> {
+    let mut sentences = describe(&plan.losses);
+    if plan.uncounted.as_ref().is_some_and(ClientError::retriable) {
+        sentences.push(String::from(
+            "no node has said whether this change deletes records; see `laminarmq cluster health`",
+        ));
+    }
+    sentences
 }
 
 /// Fails if the change would delete more than when the user was asked.
@@ -87,18 +84,16 @@ pub(crate) fn up_to(offsets: u64) -> String {
     format!("{bound}{}", human::plural(offsets, "record"))
 }
 
-/// Warns if the topic is a queue that loses jobs.
-pub(crate) fn warn_of_jobs(topic: &str, loss: Option<JobLoss>) {
-    let Some(JobLoss { count, is_exact }) = loss else {
-        return;
-    };
+/// A sentence, if the topic is a queue that loses jobs.
+pub(crate) fn describe_jobs(topic: &str, loss: Option<JobLoss>) -> Option<String> {
+    let JobLoss { count, is_exact } = loss?;
     let bound = if is_exact { "" } else { "up to " };
     let jobs = match count {
-        Some(0) => return,
+        Some(0) => return None,
         Some(count) => format!("{bound}{}", human::plural(count, "unfinished job")),
         None => String::from("an unknown number of unfinished jobs"),
     };
-    output::warn(format_args!(
+    Some(format!(
         "`{topic}` is a queue, and the records to delete include {jobs}"
-    ));
+    ))
 }

@@ -7,7 +7,7 @@ use laminarmq_control::messages::{
     Subject,
 };
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 use serde_json::json;
 
 use super::moves::{self, Control, Meter, MoveArgs, POLL_INTERVAL};
@@ -129,7 +129,7 @@ async fn set_state(
     if lowering.topics.count == 0 {
         return control.call(Request::SetState { node, state }).await;
     }
-    output::warn(&lowering);
+    output::warn(Harmless::Decided, &lowering);
     if !args.yes && !confirm::ask("Lower their replication factor?") {
         let hint = "add a node first, or repeat the command with --yes";
         return Err(Failure::failed("nothing was changed").hint(hint));
@@ -144,7 +144,7 @@ fn report_blocked(blocked: &BlockedNode) -> Result<(), Failure> {
     if blocked.is_permanent {
         return Err(Failure::failed(what).hint(reason));
     }
-    output::warn(format_args!("{what}: {reason}"));
+    output::warn(Harmless::Retried, format_args!("{what}: {reason}"));
     Ok(())
 }
 

@@ -1,15 +1,23 @@
-//! The partitions and configs of a topic, to create another one like it.
+//! The description of a topic, to create another one like it: its partitions, and its [parts](laminarmq_control::topic_parts) apart from
+//! dead letters.
 //!
-//! The first line of an export has them in the additional field `topic_config`, which other readers ignore.
+//! The first line of an export has it in the additional field `topic_config`, which other readers ignore.
 
 use std::collections::BTreeMap;
 
+use laminarmq_admin::expiry::Expiry;
+use laminarmq_admin::queues;
 use laminarmq_client::{Client, ClientError, NewTopic, Setting, SettingSource, Topic};
 use laminarmq_control::backup::EXPIRY_SUSPENDED;
+use laminarmq_control::queues::configs::{DELAY_MAX, ENABLE};
+use laminarmq_control::queues::{NewQueue, QueueAction};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use serde::{Deserialize, Serialize};
+
+use crate::transfer::queue_parts::QueueParts;
+use crate::transfer::schemas::SavedSchema;
 
 /// The highest `max.message.bytes` that laminarmq accepts.
 pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
@@ -73,6 +81,11 @@ pub(super) struct TopicConfig {
     /// In the export of a queue: whether some of its records were finished jobs, or may have been.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_finished_jobs: bool,
+    /// Those of the subjects of the topic. `None`: nothing says what the ids in its records mean.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) schemas: Option<Vec<SavedSchema>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) queue: Option<QueueParts>,
 }
 
 /// Which records a topic retains.
@@ -123,10 +136,15 @@ pub(super) fn is_on(configs: &Configs, name: &str) -> bool {
     configs.get(name).is_some_and(|value| value == "true")
 }
 
-/// The age at which a topic with these configs deletes a new record, in milliseconds. `None`: never. A queue keeps unfinished jobs.
-pub(super) fn expiry_age_ms(configs: &Configs) -> Option<i64> {
-    let is_kept = is_on(configs, EXPIRY_SUSPENDED) || is_on(configs, "queue.enable");
-    Some(Cleanup::of(configs).retention_ms).filter(|ms| *ms != i64::MAX && !is_kept)
+pub(super) fn expiry(configs: &Configs) -> Expiry {
+    let delay_ms = configs.get(DELAY_MAX);
+    let delay_ms = delay_ms.and_then(|ms| ms.parse().ok()).unwrap_or(0);
+    let retention_ms = Cleanup::of(configs).retention_ms.saturating_add(delay_ms);
+    Expiry {
+        retention_ms: Some(retention_ms).filter(|ms| *ms != i64::MAX),
+        is_suspended: is_on(configs, EXPIRY_SUSPENDED),
+        is_queue: is_on(configs, ENABLE),
+    }
 }
 
 /// The configs of a topic; none if the broker does not return them to this client.
@@ -158,6 +176,7 @@ pub(super) async fn default_retention(client: &Client, name: &str) -> Option<Str
 }
 
 impl TopicConfig {
+    /// Reads the partitions and the configs.
     pub(super) async fn of(client: &Client, topic: &Topic) -> Result<Self, ClientError> {
         let settings = client
             .topic_settings(&topic.name)
@@ -182,9 +201,12 @@ impl TopicConfig {
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             configs: configs.collect(),
             has_default_retention,
-            start_offsets: Vec::new(),
-            has_finished_jobs: false,
+            ..Self::default()
         })
+    }
+
+    pub(super) fn is_queue(&self) -> bool {
+        is_on(&self.configs, ENABLE)
     }
 
     pub(super) fn cleanup(&self) -> Cleanup {
@@ -225,22 +247,30 @@ impl TopicConfig {
 
     /// Adds the config to the first line of an export, which `line` ends with.
     pub(super) fn add_to_line(&self, line: &mut Vec<u8>) {
-        assert!(line.ends_with(b"}\n"), "a line with an object");
-        line.truncate(line.len() - 2);
-        let config = serde_json::to_string(self).expect("text and numbers become JSON");
-        line.extend_from_slice(format!(",\"topic_config\":{config}}}\n").as_bytes());
+        crate::transfer::add_field("topic_config", self, line);
     }
 
-    /// Creates the topic `name` for a copy of the records.
+    /// Creates the topic `name` for a copy of the records. A queue also gets a place for its dead letters.
     pub(super) async fn create(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
-        let topic = self.create_like(client, name).await?;
-        // Kafka has no queues, so the topic was created without that config.
-        if is_on(&self.configs, "queue.enable") && client.feature_levels().await?.is_some() {
-            output::warn(format_args!(
-                "`{name}` is a queue in which all copied records are new jobs; the configs of its group and its queue of dead letters are not copied"
-            ));
+        if !self.is_queue() || !client.has_control().await? {
+            return self.create_like(client, name).await;
         }
-        Ok(topic)
+        let queue = NewQueue {
+            partitions: Some(self.partitions),
+            configs: self
+                .new_topic(client, name)
+                .await?
+                .configs
+                .into_iter()
+                .collect(),
+            ..NewQueue::default()
+        };
+        let created = queues::change::<()>(client, name, QueueAction::Create(queue)).await;
+        created.map_err(|error| {
+            Failure::failed(format_args!("cannot create queue `{name}`: {error}"))
+        })?;
+        self.note_omitted(name);
+        Ok(client.await_settings(name, |_| true).await?)
     }
 
     /// Whether a new topic `name` can take the retention from a default that is not shorter, and so follow a longer one later.
@@ -259,20 +289,23 @@ impl TopicConfig {
             && limit(&defaults, RETENTION_MS) >= limit(&self.configs, RETENTION_MS))
     }
 
-    /// Creates the topic `name` with these partitions and configs.
-    pub(super) async fn create_like(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
+    async fn new_topic(&self, client: &Client, name: &str) -> Result<NewTopic, ClientError> {
         let mut configs = self.configs.clone();
         if self.shares_default_retention(client, name).await? {
             configs.remove(RETENTION_MS);
         }
-        let configs = configs.into_iter();
-        let (omitted, configs): (Vec<_>, _) = configs.partition(|(name, _)| is_of_cluster(name));
-        let mut topic = NewTopic {
+        configs.retain(|name, _| !is_of_cluster(name));
+        Ok(NewTopic {
             name: name.to_owned(),
             partitions: Some(self.partitions),
             replicas: None,
-            configs,
-        };
+            configs: configs.into_iter().collect(),
+        })
+    }
+
+    /// Creates the topic `name` with these partitions and configs.
+    pub(super) async fn create_like(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
+        let mut topic = self.new_topic(client, name).await?;
         match client.create_topic(&topic, false).await {
             // A broker of another kind may not support all configs.
             Err(error) if error.code() == Some(ErrorCode::INVALID_CONFIG) => {
@@ -281,16 +314,19 @@ impl TopicConfig {
             }
             created => created?,
         };
-        if !omitted.is_empty() {
-            let pairs = omitted
-                .iter()
-                .map(|(name, value)| format!("{name}={value}"));
+        self.note_omitted(name);
+        Ok(client.await_settings(name, |_| true).await?)
+    }
+
+    fn note_omitted(&self, topic: &str) {
+        let omitted = self.configs.iter().filter(|(name, _)| is_of_cluster(name));
+        let pairs = Vec::from_iter(omitted.map(|(name, value)| format!("{name}={value}")));
+        if !pairs.is_empty() {
             output::note(format_args!(
-                "`{name}` is created without {}: configs of replicas and tiered storage are not copied",
-                pairs.collect::<Vec<_>>().join(", ")
+                "`{topic}` is created without {}: configs of replicas and tiered storage are not copied",
+                pairs.join(", ")
             ));
         }
-        Ok(client.await_settings(name, |_| true).await?)
     }
 }
 
@@ -321,15 +357,18 @@ async fn accepted(client: &Client, topic: &NewTopic) -> Result<Vec<(String, Stri
             trial
                 .configs
                 .push((name.clone(), BATCH_BYTES_MAX.to_string()));
-            output::warn(format_args!(
-                "creating `{}` with {name}={BATCH_BYTES_MAX}, the highest value, instead of {value}",
-                topic.name
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "creating `{}` with {name}={BATCH_BYTES_MAX}, the highest value, instead of {value}",
+                    topic.name
+                ),
+            );
         } else {
-            output::warn(format_args!(
-                "creating `{}` without {name}={value}: {error}",
-                topic.name
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!("creating `{}` without {name}={value}: {error}", topic.name),
+            );
         }
     }
     Ok(trial.configs)

@@ -11,7 +11,7 @@ use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::Record;
 use laminarmq_query::merge::{Entry, Log, Run, first_at_time, start_of_last};
 use laminarmq_query::{Bounds, Decoded, Lookups, Position};
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 /// The number of partitions that are searched at once.
 const PARTITIONS_AT_ONCE: usize = 16;
@@ -110,9 +110,12 @@ async fn starts_of_last(
         .await
     {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-            output::warn(format_args!(
-                "the user may not read `{topic}`, so -{count} counts offsets instead of records"
-            ));
+            output::warn(
+                Harmless::Found,
+                format_args!(
+                    "the user may not read `{topic}`, so -{count} counts offsets instead of records"
+                ),
+            );
             Ok(BTreeMap::new())
         }
         result => result,

@@ -7,15 +7,19 @@
 
 mod authors;
 pub(super) mod codec_field;
+mod description;
 pub(super) mod finished_jobs;
 mod losses;
 mod obstacles;
 mod overrides;
+mod parts;
 mod positions;
+pub(super) mod queue_parts;
+pub(super) mod schemas;
 mod suspension;
+mod target;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use laminarmq_client::clock;
@@ -24,28 +28,30 @@ use laminarmq_client::{
 };
 use laminarmq_control::backup::EXPIRY_SUSPENDED;
 use laminarmq_kafka::batch::{Compression, NewRecord};
-use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
+use serde::Serialize;
 
+pub(super) use self::description::Description;
 pub(super) use self::losses::Losses;
 use self::obstacles::{Obstacle, Obstacles};
 use self::overrides::Overrides;
+pub(super) use self::parts::{LossArgs, PartArgs};
 use self::positions::{Bounds, Positions};
-pub(super) use self::positions::{Reading, Source, copied_ends, copy_group};
-pub(super) use self::suspension::{Suspension, find_or_create};
+pub(super) use self::positions::{Continuation, Reading, Source, copied_ends, copy_group};
+use self::suspension::Suspension;
+pub(super) use self::target::Target;
 use crate::age_limit::AgeLimit;
-use crate::topic_config::{Configs, TopicConfig, is_on, limit};
+use crate::topic_config::{Configs, is_on, limit};
 
 /// Batch size in bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Where the records of a transfer come from.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Origin<'a> {
-    /// A topic, whose config is known unless they were printed by `consume`. It has accepted them once, so the target
-    /// accepts them too.
-    Topic(Option<&'a TopicConfig>),
+pub(super) enum Origin {
+    /// A topic. It has accepted them once, so the target accepts them too.
+    Topic,
     /// Another program. The target validates them as usual.
     Other,
 }
@@ -60,7 +66,7 @@ pub(super) struct Route<'a> {
     pub(super) suspension: Option<Suspension>,
     /// If it has another number of partitions, keys select the partitions, and the transfer cannot be continued.
     pub(super) source: Source,
-    pub(super) origin: Origin<'a>,
+    pub(super) origin: Origin,
     /// Start a new transfer even if the target has records.
     pub(super) append: bool,
 }
@@ -127,11 +133,14 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Starts a transfer, or continues an earlier one.
-    pub(super) async fn open(route: Route<'_>) -> Result<Self, Failure> {
+    /// Starts a transfer, or continues an earlier one. If `check` fails, no position has changed.
+    pub(super) async fn open(
+        route: Route<'_>,
+        check: impl FnOnce(&Continuation) -> Result<(), Failure>,
+    ) -> Result<Self, Failure> {
         let mut overrides = Overrides::open(route.client, route.topic).await?;
         let configs = overrides.originals();
-        let (mut producer, positions) = match start(&route, &configs).await {
+        let (mut producer, positions) = match start(&route, &configs, check).await {
             Ok(started) => started,
             Err(failure) => {
                 // Those of a transfer that was killed. If this fails too, the next one tries again.
@@ -141,13 +150,9 @@ impl Transfer {
         };
         producer.keep_timestamps();
         let mut obstacles = Obstacles::of(&configs);
-        match route.origin {
-            Origin::Topic(Some(config)) => warn_of_losses(config, &route.topic.name, &configs),
-            Origin::Topic(None) => {}
-            Origin::Other => {
-                for rejection in [Obstacle::Timestamp, Obstacle::NoKey, Obstacle::Size] {
-                    obstacles.forget(rejection);
-                }
+        if matches!(route.origin, Origin::Other) {
+            for rejection in [Obstacle::Timestamp, Obstacle::NoKey, Obstacle::Size] {
+                obstacles.forget(rejection);
             }
         }
         Ok(Self {
@@ -171,12 +176,6 @@ impl Transfer {
     /// The time since which earlier runs have not read the source completely; `None`: there were none.
     pub(super) fn read_ms(&self) -> Option<i64> {
         self.positions.as_ref()?.read_ms()
-    }
-
-    /// The offsets that the source has lost since the last run, by partition.
-    pub(super) fn gaps(&self) -> BTreeMap<i32, Range<i64>> {
-        let positions = self.positions.as_ref();
-        positions.map(|it| it.gaps.clone()).unwrap_or_default()
     }
 
     /// Whether earlier runs have written records that were not read again yet.
@@ -304,9 +303,10 @@ impl Transfer {
                 return Err(Stopped);
             }
             // The broker may accept the record nevertheless, and reports it otherwise.
-            (Err(error), _) => output::warn(format_args!(
-                "cannot change the configs of `{topic}` {purpose}: {error}"
-            )),
+            (Err(error), _) => output::warn(
+                Harmless::Fails,
+                format_args!("cannot change the configs of `{topic}` {purpose}: {error}"),
+            ),
         }
         Ok(())
     }
@@ -348,6 +348,7 @@ impl Transfer {
 async fn start(
     route: &Route<'_>,
     configs: &Configs,
+    check: impl FnOnce(&Continuation) -> Result<(), Failure>,
 ) -> Result<(Producer, Option<Positions>), Failure> {
     let Route {
         client,
@@ -384,7 +385,7 @@ async fn start(
     let (mut producer, positions) = if is_by_key {
         (Producer::open(client, topic, options).await?, None)
     } else {
-        let (identity, sequences) = positions.resume(client, source, &bounds).await?;
+        let (identity, sequences) = positions.resume(client, source, &bounds, check).await?;
         (
             Producer::resume(client, topic, options, identity, sequences).await?,
             Some(positions),
@@ -396,16 +397,12 @@ async fn start(
     Ok((producer, positions))
 }
 
-/// Warns if the target `topic`, which has these configs, will remove records that the source retains.
-fn warn_of_losses(source: &TopicConfig, topic: &str, configs: &Configs) {
-    let losses = source.losses(configs);
-    if !losses.is_empty() {
-        output::warn(format_args!(
-            "the configs of `{topic}` will remove records that the original topic retains: \
-             `laminarmq topic alter-config {topic} -c {}` keeps them",
-            Vec::from_iter(losses.iter().map(shell_word)).join(" -c ")
-        ));
-    }
+/// Adds a field to the object that `lines` ends with.
+pub(super) fn add_field(name: &str, value: &impl Serialize, lines: &mut Vec<u8>) {
+    assert!(lines.ends_with(b"}\n"), "a line with an object");
+    lines.truncate(lines.len() - 2);
+    let value = serde_json::to_string(value).expect("text and numbers become JSON");
+    lines.extend_from_slice(format!(",\"{name}\":{value}}}\n").as_bytes());
 }
 
 /// Rejects a topic that has records, since they are not from this source.

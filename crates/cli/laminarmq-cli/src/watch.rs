@@ -18,7 +18,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::closed_pipe::ClosedPipe;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::shown::{self, Keep};
-use laminarmq_text::output::{self, Out, human, table};
+use laminarmq_text::output::{self, Harmless, Out, human, table};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 use tokio::time::{self, MissedTickBehavior};
@@ -201,7 +201,7 @@ impl Screen {
 
     fn warn(&mut self, warnings: Vec<String>) {
         for warning in warnings.iter().filter(|it| !self.warned.contains(it)) {
-            output::warn(shown::text(warning, Keep::Nothing));
+            output::warn(Harmless::Found, shown::text(warning, Keep::Nothing));
         }
         self.warned = warnings;
     }

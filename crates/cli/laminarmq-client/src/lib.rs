@@ -60,9 +60,9 @@ pub use consumer::{
 pub use group::{Heartbeats, Member};
 pub use laminarmq_admin::{
     AnnotatedOffsets, BrokerAddress, CLIENT_ID, Checkpoint, ClientError, ClientOptions, Committer,
-    Coordinator, Isolation, Login, Missing, NewTopic, Node, OtherProtocol, Resource, Right, SHARE,
-    SecretSource, Security, SecurityError, Setting, SettingChange, SettingSource, Tls, Topic,
-    TopicOffsets, clock,
+    Coordinator, Doubt, Isolation, Login, Missing, NewTopic, Node, OtherProtocol, Resource, Right,
+    SHARE, SecretSource, Security, SecurityError, Setting, SettingChange, SettingSource, Tls,
+    Topic, TopicOffsets, clock,
 };
 pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use producer::{

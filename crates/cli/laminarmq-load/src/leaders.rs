@@ -12,7 +12,7 @@ use laminarmq_client::clock;
 use laminarmq_client::{Client, ClientError, ClientOptions};
 use laminarmq_kafka::{ErrorCode, Request};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use tokio::runtime::Runtime;
 
 /// A run fails if it makes no progress for this time after an interruption.
@@ -100,7 +100,10 @@ impl Outage {
             Some(_) => {}
             None => {
                 let seconds = OUTAGE_MAX.as_secs();
-                output::warn(format_args!("{what}; retrying for up to {seconds} s"));
+                output::warn(
+                    Harmless::Retried,
+                    format_args!("{what}; retrying for up to {seconds} s"),
+                );
                 self.since = Some((clock::now(), records));
             }
         }

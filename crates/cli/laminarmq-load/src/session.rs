@@ -134,10 +134,10 @@ impl<'a> Session<'a> {
         if self.created && self.plan.topic.is_none() && !self.plan.keep {
             let deletion = self.client.delete_topic(&self.topic.name);
             if self.runtime.block_on(deletion).is_err() {
-                laminarmq_text::output::warn(format_args!(
-                    "cannot delete topic `{}`",
-                    self.topic.name
-                ));
+                laminarmq_text::output::warn(
+                    laminarmq_text::output::Harmless::Cautious,
+                    format_args!("cannot delete topic `{}`", self.topic.name),
+                );
             }
         }
     }

@@ -3,7 +3,7 @@
 //! Every failure has two sentences: what went wrong, and what to do next. A closed pipe is not a
 //! failure: the reader of the output needed no more of it.
 
-use laminarmq_client::ClientError;
+use laminarmq_client::{ClientError, Doubt};
 use laminarmq_input::error::{Cause, ReadError};
 use std::fmt::Display;
 use std::io;
@@ -54,6 +54,12 @@ impl From<ClientError> for Failure {
             cause: Some(Box::new(error)),
             ..report
         })
+    }
+}
+
+impl From<Doubt> for Failure {
+    fn from(doubt: Doubt) -> Self {
+        Self::failed(&doubt).hint(doubt.hint())
     }
 }
 
@@ -147,6 +153,17 @@ impl Failure {
             report.reported = true;
         }
         self
+    }
+
+    /// The message and the hint, for a list or for another message.
+    pub fn into_text(self) -> String {
+        match self {
+            Self::ClosedPipe => String::new(),
+            Self::Usage(report) | Self::Failed(report) => match report.hint {
+                Some(hint) => format!("{}: {hint}", report.what),
+                None => report.what,
+            },
+        }
     }
 
     /// A failed write to stdout.

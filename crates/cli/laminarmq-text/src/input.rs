@@ -27,7 +27,7 @@ const AHEAD: usize = 4;
 
 /// Warnings about the input that are written to stderr.
 pub fn printed_warnings() -> Warnings {
-    Warnings::printed_by(|text| output::warn(text))
+    Warnings::printed_by(|text| output::warn(output::Harmless::Format, text))
 }
 
 /// The source of the records.

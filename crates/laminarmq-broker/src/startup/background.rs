@@ -18,8 +18,8 @@ use laminarmq_broker_services::membership::{balancer, feature_levels};
 use laminarmq_broker_services::tiering;
 use laminarmq_broker_services::transactions::{delivery, errands};
 use laminarmq_broker_services::{
-    NodeContext, RequestContext, backup, clock_checks, compaction, leaders, power_loss, producers,
-    queues, reconciliation, retention, schemas, topic_restore,
+    NodeContext, RequestContext, backup, clock_checks, compaction, founding, groups, leaders,
+    power_loss, producers, queues, reconciliation, retention, schemas, topic_restore,
 };
 use std::io;
 use std::sync::Arc;
@@ -112,6 +112,8 @@ pub(super) fn start_periodic(
     tasks.spawn("queue tier reads", queues::tasks::read_tiers(it()));
     tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
     tasks.spawn("schedules", queues::schedules::run_schedules(it()));
+    tasks.spawn("log starts", groups::log_starts::run(it()));
+    tasks.spawn("founding", founding::run(it()));
     tasks.spawn("growth", growth::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
     tasks.spawn("sealed segments", sealed_segments::run(it()));

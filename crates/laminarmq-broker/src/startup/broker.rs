@@ -26,6 +26,7 @@ use laminarmq_broker_node::net::listeners::Listeners;
 use laminarmq_broker_node::net::tls::ServerTls;
 use laminarmq_broker_node::net::{Admission, Gate, ListenError, LocalName, Port, Sockets};
 use laminarmq_broker_services::backup::Backup;
+use laminarmq_broker_services::founding;
 use laminarmq_broker_services::mirrors::MirrorReports;
 use laminarmq_broker_services::schemas::Schemas;
 use laminarmq_broker_services::security::Security;
@@ -392,6 +393,7 @@ impl Start {
             descriptors: self.descriptors,
         });
 
+        founding::prepare(&node, dir).await;
         let backup = laminarmq_broker_services::backup::task::prepare(&node, dir).await;
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
         background::start_membership(tasks, &node, &mut workers.cluster).await;
@@ -481,6 +483,7 @@ impl Start {
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
+            founding: founding::Founding::default(),
             monitoring: Arc::default(),
             queues: engine.queues(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
@@ -531,6 +534,7 @@ impl Start {
             http,
             dir,
             failure: self.failure,
+            backup: node.backup.clone(),
             workers,
         }
     }

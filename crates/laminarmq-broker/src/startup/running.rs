@@ -32,6 +32,7 @@ pub struct Running {
     pub(super) has_http_api: bool,
     pub(super) dir: Arc<DataDir>,
     pub(super) failure: FailStop,
+    pub(super) backup: Option<Arc<laminarmq_broker_services::backup::Backup>>,
     pub(super) workers: Workers,
 }
 
@@ -180,7 +181,19 @@ impl Running {
         });
         closed
             .await
-            .unwrap_or_else(|| Err(BrokerFailure::new("the runtime ended")))
+            .unwrap_or_else(|| Err(BrokerFailure::new("the runtime ended")))?;
+        if self
+            .backup
+            .is_some_and(|backup| backup.has_missed_last_point())
+        {
+            return Err(BrokerFailure {
+                reason: String::from(
+                    "the backup may lack the latest records, because it has not written a complete point in time",
+                ),
+                kind: crate::FailureKind::IncompleteBackup,
+            });
+        }
+        Ok(())
     }
 }
 

@@ -15,11 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The flags whose removal leaves the logins on, and so may be intended.
-const CONSEQUENCES_OF_REMOVAL: [(&str, &str); 4] = [
-    (
-        "--tls-principal-rules",
-        "certificates log in under other names, to which the present ACLs and denials do not apply",
-    ),
+const CONSEQUENCES_OF_REMOVAL: [(&str, &str); 3] = [
     ("--oauth-jwks", "clients with tokens cannot log in"),
     (
         "--super-users",
@@ -91,9 +87,8 @@ fn warn_about_changes(config: &BrokerConfig, before: &Secured) {
         return;
     }
     let current = flags(config);
-    let has = |flags: &str, flag: &str| flags.split(' ').any(|word| word == flag);
     for (flag, consequence) in CONSEQUENCES_OF_REMOVAL {
-        if config.is_secured() && has(&before.flags, flag) && !has(&current, flag) {
+        if config.is_secured() && has_flag(&before.flags, flag) && !has_flag(&current, flag) {
             tracing::warn!(
                 last_start = before.flags,
                 "the last start had {flag}, and without it {consequence}; if that is a mistake, restart with it"
@@ -127,8 +122,31 @@ fn remember(
     }
 }
 
+fn has_flag(flags: &str, flag: &str) -> bool {
+    flags.split(' ').any(|word| word == flag)
+}
+
+/// Without its rules, a certificate logs in under another name, to which no denial applies.
+fn check_principal_rules(config: &BrokerConfig, before: &Secured) -> Result<(), ConfigError> {
+    const FLAG: &str = "--tls-principal-rules";
+    let security = &config.security;
+    let is_forgotten = security.client_ca.is_some()
+        && !security.confirms_principal_rules
+        && has_flag(&before.flags, FLAG)
+        && !has_flag(&flags(config), FLAG);
+    if !is_forgotten {
+        return Ok(());
+    }
+    Err(ConfigError::Security(format!(
+        "the last start had {FLAG}, and without it certificates would log in under other names, to which the present ACLs and denials \
+         do not apply; start with {} as before, or add {FLAG} DEFAULT once",
+        before.flags
+    )))
+}
+
 fn check(config: &BrokerConfig, before: &Secured) -> Result<(), ConfigError> {
     check_protocols(config, before)?;
+    check_principal_rules(config, before)?;
     if config.security.end_logins || !ends_logins(config, before) {
         return Ok(());
     }

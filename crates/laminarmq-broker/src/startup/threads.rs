@@ -221,7 +221,8 @@ impl SharedFiles {
         let disk_bytes = dir.space().numbers().measure.total;
         let pieces_bytes = Memory::of_pieces(config);
         let limits = journal::limits(disk_bytes, config.limits.memory, pieces_bytes);
-        let place = JournalDir::new(dir.root(), Arc::clone(dir.space()));
+        let place = JournalDir::new(dir.root(), Arc::clone(dir.space()))
+            .with_deletions(dir.removals().deletions());
         let env = env.clone();
         let journal = NodeJournal::new(place, limits, Box::new(move || env.next_u64()));
         Ok(Self {

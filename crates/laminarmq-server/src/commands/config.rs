@@ -5,7 +5,7 @@ use laminarmq_broker::ConfigError;
 use laminarmq_cli::JsonArgs;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::{Value, json};
 
 use crate::config::{Resolved, ServeFlags, reference};
@@ -84,12 +84,14 @@ fn show(args: &ShowArgs) -> Result<(), Failure> {
     }
     let flushed = out.flush();
     // After the table, which is longer than a screen.
-    resolved.warnings.iter().for_each(output::warn);
+    for warning in &resolved.warnings {
+        output::warn(Harmless::Advice, warning);
+    }
     resolved.check_kafka_settings()?;
     if let Err(error @ (ConfigError::Security(_) | ConfigError::Backup(_))) =
         resolved.settings.broker.validate()
     {
-        output::warn(error);
+        output::warn(Harmless::Advice, error);
     }
     flushed
 }

@@ -58,8 +58,13 @@ impl Resolved {
         warnings.extend(unknown_variables);
         if resolved.settings.reads_kafka_variables {
             kafka::check_prefixes(variables)?;
-        } else {
-            warnings.extend(kafka::warning_of_unread(variables));
+        } else if let Some(doubt) = kafka::doubt_of_unread(variables) {
+            let is_ignored = resolved.settings.is_temporary
+                || *resolved.source_of("kafka-env") != Source::Default;
+            let warning = doubt
+                .resolve(is_ignored)
+                .map_err(|doubt| Failure::usage(&doubt).hint(doubt.hint()))?;
+            resolved.warnings.push(warning);
         }
         Ok(resolved)
     }

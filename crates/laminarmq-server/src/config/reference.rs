@@ -16,12 +16,13 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 39] = [
+const EXAMPLES: [(&str, &str); 40] = [
     ("http-api", "true"),
     ("http-hosts", "broker.example.com"),
     ("http-origins", "https://shop.example.com"),
     ("advertise", "broker.example.com:9092"),
     ("join", "10.0.0.1:9094"),
+    ("offsets-retention", "7d"),
     ("cluster", "1@10.0.0.1:9094,2@10.0.0.2:9094,3@10.0.0.3:9094"),
     ("node-id", "1"),
     ("cluster-listen", "10.0.0.1:9094"),

@@ -153,7 +153,8 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "kafka-env",
-        help: "Also read Kafka's settings from the variables of its images, such as KAFKA_ADVERTISED_LISTENERS",
+        help: "Also read Kafka's settings from the variables of its images, such as KAFKA_ADVERTISED_LISTENERS. \
+               If there are any, it must be given: `--kafka-env=false` ignores them",
         kind: Kind::Switch(|s, on| s.reads_kafka_variables = on),
         get: |s| Some(s.reads_kafka_variables.to_string()),
     },
@@ -251,7 +252,10 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "How the subject of a client's certificate becomes a user, as Kafka's ssl.principal.mapping.rules",
         kind: Kind::Text {
             shown: "RULES",
-            set: |s, rules| s.broker.security.principal_rules = rules,
+            set: |s, rules| {
+                s.broker.security.principal_rules = rules;
+                s.broker.security.confirms_principal_rules = true;
+            },
         },
         get: |s| Some(s.broker.security.principal_rules.clone()),
     },
@@ -585,9 +589,17 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "offsets-retention",
-        help: "How long a consumer group keeps its offsets in a topic that no member subscribes to",
-        kind: Kind::Period(|s, period| s.broker.groups.offsets_retention = period),
-        get: |s| Some(quantity::exact_duration(s.broker.groups.offsets_retention)),
+        help: "How long a consumer group keeps its offsets in a topic that no member subscribes to; unset: \
+               as long as the records at them, and at least 7d",
+        kind: Kind::Period(|s, period| {
+            s.broker.groups.offsets_retention = period;
+            s.broker.groups.has_fixed_offsets_retention = true;
+        }),
+        get: |s| {
+            let groups = &s.broker.groups;
+            (groups.has_fixed_offsets_retention)
+                .then(|| quantity::exact_duration(groups.offsets_retention))
+        },
     },
     Setting {
         name: "transactional-id-expiry",

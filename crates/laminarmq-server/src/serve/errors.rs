@@ -56,6 +56,11 @@ pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
     let hint = match failure.kind {
         // The reason says what to do.
         FailureKind::Removed => return Failure::failed(&failure.reason),
+        FailureKind::IncompleteBackup => {
+            return Failure::failed(&failure.reason).hint(
+                "all data is synced to disk; before you discard the data directories, start the nodes again, and run `laminarmq backup now`",
+            );
+        }
         FailureKind::LostDirectory => {
             "put it back before the next start. Otherwise that creates a new one, and only the records that other nodes have return"
         }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use laminarmq_broker::{AclMode, BrokerConfig, HostPort, Running, SecurityProtocol};
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use tracing::warn;
 
 use super::local_login::by_listener;
@@ -106,9 +106,10 @@ fn about_missing_logins(address: SocketAddr, audience: Audience, settings: &Serv
     };
     match settings.log_format {
         LogFormat::Text => {
-            output::warn(format_args!(
-                "{address} is open to {audience} WITHOUT AUTHENTICATION."
-            ));
+            output::warn(
+                Harmless::Found,
+                format_args!("{address} is open to {audience} WITHOUT AUTHENTICATION."),
+            );
             output::note(
                 "         Anyone who can connect to it can read, write and delete everything.",
             );

@@ -90,9 +90,10 @@ fn invalid_row_is_found_before_anything_is_written() {
         "b.jsonl",
         br#"{"partition":0,"offset":0,"value":1,"a\nerror: \u001b[2J":2}"#,
     );
-    let warned = said(&mut broker.command(&["produce", "u", "-q", "--input", "json", &file]));
-    assert!(warned.stderr.contains(r"`a\nerror: \x1b[2J`"), "{warned:?}");
-    assert_eq!(warned.stderr.lines().count(), 1, "{warned:?}");
+    let refused = broker.fails(&["produce", "u", "-q", "--input", "json", &file]);
+    assert!(refused.contains(r"`a\nerror: \x1b[2J`"), "{refused}");
+    assert!(refused.contains("--input json-values"), "{refused}");
+    assert_eq!(refused.lines().count(), 1, "{refused}");
 }
 
 #[test]
@@ -105,7 +106,7 @@ fn tombstone_needs_no_input() {
     // A filter that finds nothing must not delete the key.
     let empty = said(&mut broker.command(&["produce", "t", "-k", "kept", "-Z"]));
     assert!(
-        empty.code == Some(0) && empty.stderr.contains("--tombstone"),
+        empty.code == Some(1) && empty.stderr.contains("--tombstone"),
         "{empty:?}"
     );
     assert_eq!(

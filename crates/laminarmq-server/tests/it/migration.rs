@@ -140,11 +140,16 @@ fn records_that_the_present_configs_reject_arrive_unchanged() {
         &target,
         "topic alter-config existing -c expiry.suspended=true",
     );
-    let warned = run(&target, &format!("topic import existing {}", text(&file))).stderr;
+    let stopped = target.fails(&["topic", "import", "existing", text(&file)]);
     assert!(
-        warned.contains("-c cleanup.policy=compact -c retention.ms=-1"),
-        "{warned}"
+        stopped.contains("-c cleanup.policy=compact -c retention.ms=-1"),
+        "{stopped}"
     );
+    assert!(stopped.contains("--without configs"), "{stopped}");
+    assert_eq!(target.all("existing", "%s"), "");
+    let import = format!("topic import existing {} --without configs", text(&file));
+    run(&target, &import);
+    assert_eq!(records(&target, "existing"), records(&source, "t"));
     assert_eq!(configs(&target, "existing")["retention.ms"], "86400000");
 }
 
@@ -281,7 +286,9 @@ fn records_that_the_source_lost_between_runs_are_reported() {
         { "partition": 1, "first_offset": 0, "last_offset": 7 },
     ]);
     for command in ["topic copy t u", &export] {
-        let done = run(&broker, &format!("{command} --json"));
+        let stopped = broker.fails(&Vec::from_iter(command.split(' ')));
+        assert!(stopped.contains("--accept-gaps"), "{stopped}");
+        let done = run(&broker, &format!("{command} --accept-gaps --json"));
         assert!(
             done.stderr.contains("offsets 3 to 7 of partition 0"),
             "{done:?}"

@@ -18,6 +18,7 @@ use laminarmq_testkit::commands::broker::Broker;
 use laminarmq_testkit::commands::{laminarmq, said};
 
 const GROUP: &str = "laminarmq-copy-t";
+const WITHOUT_CONFIGS: [&str; 2] = ["--without", "configs"];
 
 /// The topic `t`, which is copied to another broker and exported.
 struct Scene {
@@ -78,12 +79,8 @@ impl Scene {
             "min.cleanable.dirty.ratio=0",
         ];
         for config in configs {
-            let done =
-                said(
-                    &mut self
-                        .source
-                        .command(&["topic", "alter-config", "t", "-c", config]),
-                );
+            let alter = ["topic", "alter-config", "t", "-c", config, "--yes"];
+            let done = said(&mut self.source.command(&alter));
             assert_eq!(done.code, Some(0), "{done:?}");
         }
         self.source.stop();
@@ -142,6 +139,17 @@ impl Scene {
     fn both_continue(&self) {
         for command in [self.copy(), self.export()] {
             let done = said(&mut self.source.command(&command));
+            assert_eq!(done.code, Some(0), "{done:?}");
+        }
+    }
+
+    /// The source is compacted now. The copy and the file have its earlier configs, with which records expire.
+    #[track_caller]
+    fn both_continue_without_configs(&self) {
+        for command in [self.copy(), self.export()] {
+            let error = self.source.fails(&command);
+            assert!(error.contains("--without configs"), "{error}");
+            let done = said(self.source.command(&command).args(WITHOUT_CONFIGS));
             assert_eq!(done.code, Some(0), "{done:?}");
         }
     }
@@ -252,10 +260,10 @@ fn a_restart_compaction_and_deleted_records_are_the_same_history() {
     let scene = scene.while_stopped("true");
     scene.both_continue();
     let scene = scene.compact("lost");
-    scene.both_continue();
+    scene.both_continue_without_configs();
     scene.source.ok(&["topic", "empty", "t", "--yes"]);
     scene.write("new", 1);
-    scene.both_continue();
+    scene.both_continue_without_configs();
 }
 
 #[test]
@@ -265,5 +273,5 @@ fn the_leader_epoch_reveals_a_history_that_was_compacted_since() {
     let scene = scene.restore();
     scene.write("new", 1);
     let scene = scene.compact("new");
-    scene.notices(&scene.copy());
+    scene.notices(&[scene.copy(), WITHOUT_CONFIGS.to_vec()].concat());
 }

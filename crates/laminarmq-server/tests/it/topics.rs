@@ -188,8 +188,13 @@ fn reset_of_the_retention_counts_by_the_default_that_will_apply() {
     broker.ok(&["topic", "create", "t", "-c", "retention=forever"]);
     broker.produce(&["t"], b"a\nb\nc\n");
     let reset = ["topic", "alter-config", "t", "--unset", "retention.ms"];
-    let warning = said(&mut broker.command(&reset)).stderr;
-    assert!(warning.contains("`t` loses up to 3 records"), "{warning}");
+    let stopped = broker.fails(&reset);
+    assert!(stopped.contains("`t` loses up to 3 records"), "{stopped}");
+    assert!(stopped.contains("--yes"), "{stopped}");
+    assert_eq!(setting(&broker, "t", "retention.ms"), pair("-1", "topic"));
+    let accepted = said(broker.command(&reset).arg("--yes"));
+    assert_eq!(accepted.code, Some(0), "{accepted:?}");
+    assert_eq!(setting(&broker, "t", "retention.ms").0, "0");
 }
 
 #[test]

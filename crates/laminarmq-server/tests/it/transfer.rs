@@ -280,7 +280,11 @@ fn group_copy_skips_no_direct_write_and_rewinds_only_on_request() {
     copy_topic();
     copy_group(&[], 4, false);
     target.ok(&["group", "seek", "g", "--to", "6", "--topic", "t"]);
-    copy_group(&[], 6, false);
+    let stopped = source.fails(&[&["group", "copy", "g"], &to[..]].concat());
+    for flag in ["--rewind", "--keep-offsets"] {
+        assert!(stopped.contains(flag), "{stopped}");
+    }
+    copy_group(&["--keep-offsets"], 6, false);
     copy_group(&["--rewind"], 4, false);
 }
 

@@ -10,7 +10,7 @@ use laminarmq_kafka::messages::AlterUserScramCredentialsRequest;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::{Admin, BrokerAddress, Node};
+use crate::{Admin, BrokerAddress, ClientError, Node};
 
 const CONNECT_WAIT: Duration = Duration::from_secs(3);
 const CHANGE_WAIT: Duration = Duration::from_secs(5);
@@ -56,12 +56,21 @@ impl Nodes {
             let node = node.clone();
             let is_connected = self.connected.contains(&node.id);
             waiting.spawn(async move {
-                let request = AlterUserScramCredentialsRequest::default();
-                let response = timeout(CHANGE_WAIT, admin.ask_node(&node, &request));
-                let has_change = is_connected && matches!(response.await, Ok(Ok(_)));
+                let has_change = is_connected
+                    && timeout(CHANGE_WAIT, has_change(&admin, &node)).await == Ok(true);
                 (!has_change).then_some(node.id)
             });
         }
         waiting.join_all().await.into_iter().flatten().collect()
     }
+}
+
+/// A node that has the caller's new password ends the connection, and rejects the next login.
+async fn has_change(admin: &Admin, node: &Node) -> bool {
+    let request = AlterUserScramCredentialsRequest::default();
+    let mut response = admin.ask_node(node, &request).await;
+    if matches!(response, Err(ClientError::Lost { .. })) {
+        response = admin.ask_node(node, &request).await;
+    }
+    matches!(response, Ok(_) | Err(ClientError::Security { .. }))
 }

@@ -9,6 +9,7 @@
 pub mod authorities;
 pub mod backup;
 pub mod chosen;
+pub mod doubt;
 pub mod explain;
 pub mod health;
 mod host_port;
@@ -17,12 +18,14 @@ mod local_brokers;
 pub mod losses;
 pub mod messages;
 pub mod mirrors;
+pub mod passwords;
 pub mod queues;
 pub mod restores;
 mod security_protocol;
 #[cfg(target_os = "macos")]
 pub mod sysctl;
 pub mod tokens;
+pub mod topic_parts;
 pub mod usage;
 
 pub use host_port::{HostPort, host_name};

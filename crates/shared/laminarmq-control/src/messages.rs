@@ -92,6 +92,8 @@ pub enum Request {
     },
     /// Lets records expire by the wall clock of the node that responds. Returns nothing.
     ConfirmTime,
+    /// Says that the cluster which the responding node has begun is meant. Returns whether the node was in doubt about that.
+    ConfirmNew,
     /// Returns a [`ConnectionPage`] of the node that responds. A single node responds too.
     Connections {
         /// [`ConnectionPage::next`] of the previous page.
@@ -105,6 +107,7 @@ pub enum Request {
     Token(tokens::TokenRequest),
     Authority(authorities::AuthorityRequest),
     Explain(explain::ExplainRequest),
+    Passwords(crate::passwords::PasswordRequest),
     Usage(usage::UsageRequest),
     Queue(queues::QueueRequest),
     Share(shares::ShareRequest),

@@ -1,5 +1,6 @@
 //! Requests about the restore of a topic from the backup. They need Alter on the cluster.
 
+use crate::topic_parts::TopicPart;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +53,9 @@ pub struct NewRestore {
     pub at_ms: Option<i64>,
     pub allows_partial: bool,
     pub with_groups: bool,
+    /// The parts without which the restore goes on, if it cannot restore them.
+    #[serde(default)]
+    pub without: Vec<TopicPart>,
     pub dry_run: bool,
 }
 

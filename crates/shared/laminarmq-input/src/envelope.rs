@@ -10,7 +10,7 @@ use super::record::{Headers, Parsed};
 use crate::base64;
 
 /// Fields that say where and how an exported record was stored. They are not part of it.
-const SOURCE_FIELDS: [&str; 9] = [
+const SOURCE_FIELDS: [&str; 10] = [
     "topic",
     "offset",
     "tstype",
@@ -18,6 +18,7 @@ const SOURCE_FIELDS: [&str; 9] = [
     "timestamp_type",
     "leader_epoch",
     "compression",
+    "schemas",
     "key_decoded",
     "value_decoded",
 ];

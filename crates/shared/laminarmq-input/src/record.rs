@@ -142,16 +142,10 @@ impl Parser {
         let record = envelope.record();
         let record = record.map_err(|why| format!("{why} ({WHOLE_DOCUMENTS})"))?;
         if !envelope.dropped.is_empty() {
-            let names = std::fmt::from_fn(|out| out.write_str(&listed(&envelope.dropped)));
-            if !envelope.is_export {
-                return Err(format!(
-                    "it resembles a record of `consume --json`, which would lose its other fields: \
-                     {names} ({WHOLE_DOCUMENTS})"
-                ));
-            }
-            self.warnings.once("dropped", format_args!(
-                "the documents are read as records of `consume --json`, so other fields are not \
-                 written ({names}): {WHOLE_DOCUMENTS}"
+            return Err(format!(
+                "it resembles a record of `consume --json`, which would lose its other fields: \
+                 {} ({WHOLE_DOCUMENTS})",
+                listed(&envelope.dropped)
             ));
         }
         if envelope.has_seconds() {

@@ -62,6 +62,12 @@ impl SchemaId {
             .iter()
             .rfind(|header| header.key == part.header())
             .and_then(|header| header.value.as_deref());
+        Self::find(header, data)
+    }
+
+    /// As [`Self::of`], given the value of the [header](Part::header), and the key or the value.
+    #[inline]
+    pub fn find<'a>(header: Option<&'a [u8]>, data: &'a [u8]) -> Option<(Self, [&'a [u8]; 2])> {
         let (id, rest) = match (header, header.unwrap_or(data)) {
             (_, [0, rest @ ..]) => rest
                 .split_first_chunk()

@@ -24,12 +24,19 @@ pub struct FeatureLevel(pub u16);
 
 /// An addition that the previous release does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Feature {}
+pub enum Feature {
+    /// The request that stores the copy of a schedule.
+    CopiedSchedules,
+    /// The requests that compare passwords.
+    PasswordComparison,
+}
 
 impl Feature {
     /// The level that the feature belongs to.
     pub const fn level(self) -> FeatureLevel {
-        match self {}
+        match self {
+            Self::CopiedSchedules | Self::PasswordComparison => FeatureLevel(27),
+        }
     }
 }
 

@@ -15,6 +15,8 @@ pub struct Retention {
     pub bytes: Option<u64>,
     /// Maximum age of the write segment in milliseconds: an older one is rolled by the next entry.
     pub segment_age_ms: Option<u64>,
+    /// A write segment of that age is rolled without a further entry, because its records must be compacted in time.
+    pub rolls_without_append: bool,
     /// Nothing is deleted, not even the finished jobs of a queue that is short of disk space.
     pub is_suspended: bool,
     /// The size of a segment that suits `bytes`, unless the topic sets its own.

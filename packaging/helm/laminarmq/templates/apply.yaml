@@ -34,7 +34,8 @@ spec:
       restartPolicy: Never
       {{- /* An affinity that keeps the brokers apart could leave no machine for this pod. */}}
       {{- include "laminarmq.pod" (dict "Values" (omit .Values "affinity")) | nindent 6 }}
-      {{- $wait := list "initContainers" "wait" (list "cluster" "health" "--wait=10m") }}
+      {{- /* The files may be the fix for any other problem. */}}
+      {{- $wait := list "initContainers" "wait" (list "cluster" "health" "--wait=10m" "--only=no_controller") }}
       {{- $run := list "containers" "apply" (concat (list "apply" "/etc/laminarmq/apply") ($apply.args | default list)) }}
       {{- range $step := list $wait $run }}
       {{ index $step 0 }}:

@@ -231,6 +231,33 @@ impl History {
         }
     }
 
+    /// The last point before `point` that has another topic of this name, which was deleted.
+    pub async fn before_replacement(
+        &self,
+        point: &Point,
+        topic: &str,
+    ) -> Result<Option<Summary>, BackupError> {
+        let id = |point: &Point| point.catalog.topics.get(topic).map(|logs| logs.id.clone());
+        let mut numbers = self.numbers_in(POINTS, 0).await?;
+        numbers.retain(|number| *number <= point.summary.number);
+        let listing = self.describe(numbers).await?;
+        let summaries = Vec::from_iter(listing.points.values());
+        for pair in summaries.windows(2).rev() {
+            if !pair[1].may_have_deleted(topic) {
+                continue;
+            }
+            let earlier = match self.load(pair[0].number).await {
+                // Nothing can be restored from it.
+                Err(error) if error.is_damage() => continue,
+                loaded => loaded?,
+            };
+            if id(&earlier).is_some() && id(&earlier) != id(point) {
+                return Ok(Some(earlier.summary));
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads the summaries of these points.
     pub(super) async fn describe(&self, numbers: BTreeSet<u64>) -> Result<Listing, BackupError> {
         self.describe_despite(numbers, 0).await

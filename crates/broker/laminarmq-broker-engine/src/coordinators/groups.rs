@@ -61,6 +61,15 @@ impl GroupCoordinators {
         self.partitions.is_empty() && image.topic(GROUPS_TOPIC).is_some()
     }
 
+    pub(super) fn set_log_starts(
+        &mut self,
+        starts: &Arc<laminarmq_coordinator::groups::LogStarts>,
+    ) {
+        for coordinator in self.coordinators.values_mut() {
+            coordinator.set_log_starts(Arc::clone(starts));
+        }
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.coordinators.values().any(Coordinator::is_busy)
     }

@@ -33,6 +33,11 @@ pub enum ServiceRequest {
     },
     /// As [`Self::Overview`], for each partition of `__consumer_offsets` whose groups this node serves.
     ServedGroups(oneshot::Sender<Result<Vec<ServedGroups>, GroupError>>),
+    /// Says which records the partitions have deleted, so that the offsets of idle groups can expire with them.
+    LogStarts(
+        Arc<laminarmq_coordinator::groups::LogStarts>,
+        oneshot::Sender<()>,
+    ),
     /// Ends a transaction in a partition of `__consumer_offsets`. The response is that of a commit.
     Mark(GroupId, Ending, oneshot::Sender<Answer>),
     /// The result of an [`Errand::OfGroups`](crate::errands::Errand::OfGroups).

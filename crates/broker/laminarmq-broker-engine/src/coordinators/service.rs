@@ -234,6 +234,10 @@ impl CoordinatorService {
                 let _ = reply.send(groups.of_all(|_, coordinator| coordinator.overview()));
             }
             ServiceRequest::ServedGroups(reply) => drop(reply.send(groups.served())),
+            ServiceRequest::LogStarts(starts, reply) => {
+                groups.set_log_starts(&starts);
+                let _ = reply.send(());
+            }
             ServiceRequest::Mark(group, ending, reply) => {
                 groups.coordinate(group, outbox, |it, out| it.mark(&ending, reply, out));
             }

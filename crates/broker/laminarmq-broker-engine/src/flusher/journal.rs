@@ -5,7 +5,7 @@ use super::shared::Shared;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::disk_watch::Probe;
 use laminarmq_broker_node::disk::data_dir::JournalDir;
-use laminarmq_broker_node::limits::journal::CHECKPOINT_INTERVAL;
+use laminarmq_broker_node::limits::journal::{CHECKPOINT_INTERVAL, ERASURE_INTERVAL};
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{PersistStep, StateWriteError};
 use std::sync::Arc;
@@ -19,6 +19,8 @@ struct Writer<'a> {
     probe: Arc<Probe>,
     /// The other thread has a job.
     awaits_upkeep: bool,
+    /// The count of deletions at the last erasure. `None`: a partition was deleted since.
+    erased_deletions: Option<u64>,
 }
 
 pub(super) fn run(shared: &Shared, journal: NodeJournal) {
@@ -29,13 +31,19 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
         journal,
         probe,
         awaits_upkeep: false,
+        erased_deletions: Some(0),
     };
     let mut since = metrics.now();
     let mut persists = Vec::new();
-    while let Some(jobs) = shared
-        .journal
-        .pop_all_within(CHECKPOINT_INTERVAL.saturating_sub(metrics.since(since)))
-    {
+    let mut checked_for_erasure = since;
+    loop {
+        let mut wait = CHECKPOINT_INTERVAL.saturating_sub(metrics.since(since));
+        if writer.journal.has_frames() {
+            wait = wait.min(ERASURE_INTERVAL.saturating_sub(metrics.since(checked_for_erasure)));
+        }
+        let Some(jobs) = shared.journal.pop_all_within(wait) else {
+            break;
+        };
         if writer.journal.bytes() == 0 {
             since = metrics.now();
         }
@@ -45,6 +53,7 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
                 JournalJob::UpkeepDone(done) => writer.end_upkeep(done),
                 JournalJob::Forget(forget) => {
                     writer.write(|journal| journal.revoke(&forget.groups));
+                    writer.erased_deletions = None;
                     shared.states.push(StateJob::Forget(forget));
                 }
             }
@@ -53,6 +62,10 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
         if metrics.since(since) >= CHECKPOINT_INTERVAL {
             since = metrics.now();
             writer.journal.begin_checkpoint();
+        }
+        if metrics.since(checked_for_erasure) >= ERASURE_INTERVAL {
+            checked_for_erasure = metrics.now();
+            writer.erase_deleted();
         }
         shared.pressure.store(writer.journal.pressure(), Relaxed);
         if let Some(upkeep) = writer.begin_upkeep() {
@@ -75,6 +88,14 @@ impl Writer<'_> {
         written
             .inspect_err(|error| self.shared.failure.set(error))
             .unwrap_or_default()
+    }
+
+    /// The journal does not know which logs have copies in its released parts, so any deletion erases all of them.
+    fn erase_deleted(&mut self) {
+        let deletions = Some(self.journal.fs().deletions());
+        if std::mem::replace(&mut self.erased_deletions, deletions) != deletions {
+            self.journal.erase();
+        }
     }
 
     fn begin_upkeep(&mut self) -> Option<Upkeep> {

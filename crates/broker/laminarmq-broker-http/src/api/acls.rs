@@ -150,6 +150,9 @@ pub(super) struct Grant {
     /// What a consumer needs: read and describe on topics, and read on groups.
     #[serde(default)]
     consume: bool,
+    /// To look at queues and their jobs, and change nothing: read and describe on topics, and describe on the groups of their names.
+    #[serde(default)]
+    inspect: bool,
     #[serde(default)]
     operations: Vec<Operation>,
     resources: Vec<Resource>,
@@ -207,6 +210,7 @@ impl Grant {
             users: vec![user.to_owned()],
             produce: self.produce,
             consume: self.consume,
+            inspect: self.inspect,
             operations: acls::Operation::all().filter(is_named).collect(),
             patterns: self.resources.iter().map(Resource::pattern).collect(),
             hosts: Vec::from_iter(self.host.clone()),

@@ -3,7 +3,8 @@
 use super::call::Call;
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
-use laminarmq_admin::users;
+use laminarmq_admin::users::{self, DeleteError, Rights};
+use laminarmq_broker_services::Principal;
 use laminarmq_broker_services::security::access::{Cluster, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_security::Secret;
@@ -77,10 +78,39 @@ fn check_new_name(name: &str) -> Result<(), Problem> {
     )))
 }
 
-pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Result<(), Problem> {
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Deletion {
+    user: String,
+    /// Whether the ACLs that allow something to the user go too. It is required if there are any, because they also apply to a later
+    /// user, a certificate or a token with this name.
+    delete_acls: Option<bool>,
+}
+
+pub(super) async fn delete(call: Call, deletion: Deletion, (): ()) -> Result<(), Problem> {
     call.context().permit(op::Describe, Cluster)?;
     let admin = call.admin();
-    let Some(plan) = users::plan_delete(&admin, &[user.as_str()]).await?.pop() else {
+    let rights = (deletion.delete_acls).map(|deletes| {
+        if deletes {
+            Rights::Delete
+        } else {
+            Rights::Keep
+        }
+    });
+    let caller = match &call.context().caller.principal {
+        Principal::User(name) => Some(name.to_string()),
+        _ => None,
+    };
+    let names = [deletion.user.as_str()];
+    let planned = users::plan_delete(&admin, &names, rights, caller.as_deref()).await;
+    let mut plans = planned.map_err(|error| match error {
+        DeleteError::Undecided(doubt) => Problem::invalid(format!(
+            "{doubt}; add delete_acls=true or delete_acls=false"
+        )),
+        DeleteError::OwnRights(_) => Problem::invalid(error.to_string()),
+        DeleteError::Client(error) => error.into(),
+    })?;
+    let Some(plan) = plans.pop() else {
         let detail = "there is no such user".to_owned();
         return Err(Problem::kafka(ErrorCode::RESOURCE_NOT_FOUND, Some(detail)));
     };

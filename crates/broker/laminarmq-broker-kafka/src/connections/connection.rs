@@ -138,10 +138,11 @@ pub(super) async fn serve(
     };
     // The reader stops by itself, so that a user who deletes itself gets the response. But it may be waiting for the client.
     let overdue = async {
-        deleted(&context, identity).await;
+        let ending = revoked(&context, identity).await;
         pause(DELETED_USER_DRAIN).await;
+        ending
     };
-    let served = tokio::select! { biased; () = overdue => Err(LoginEnd::from(Ending::Deleted).into()),
+    let served = tokio::select! { biased; ending = overdue => Err(LoginEnd::from(ending).into()),
     served = serving => served, };
     if let Some(ending) = served.as_ref().err().and_then(CloseReason::ending) {
         ending.report(&context, &peer.caller);
@@ -149,9 +150,9 @@ pub(super) async fn serve(
     served
 }
 
-async fn deleted(node: &NodeContext, identity: Option<&Identity>) {
+async fn revoked(node: &NodeContext, identity: Option<&Identity>) -> Ending {
     match identity {
-        Some(identity) => logins::deleted(node, identity).await,
+        Some(identity) => logins::revoked(node, identity).await,
         None => std::future::pending().await,
     }
 }
@@ -189,7 +190,7 @@ async fn read_requests(
         tokio::select! {
             _ = stopping.wait_for(|stop| *stop) => Ok(()),
             () = queue.closed() => Ok(()),
-            () = deleted(context, identity) => Err(LoginEnd::from(Ending::Deleted).into()),
+            ending = revoked(context, identity) => Err(LoginEnd::from(ending).into()),
         }
     });
     // Checks for shutdown and reads the clock once per read from the socket, not once per frame.

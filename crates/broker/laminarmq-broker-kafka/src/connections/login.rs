@@ -52,6 +52,7 @@ impl LoginEnd {
             Self::Slow => "login_timeout",
             Self::Ended(Ending::Expired) => "session_expired",
             Self::Ended(Ending::Deleted) => "user_deleted",
+            Self::Ended(Ending::PasswordReplaced) => "password_replaced",
         }
     }
 }

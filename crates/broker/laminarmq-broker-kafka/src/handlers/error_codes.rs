@@ -76,6 +76,8 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::Schemas(_) => ErrorCode::NOT_ENOUGH_REPLICAS,
         ProduceError::Batch(error) => error.error_code(),
         ProduceError::Timestamps(_) => ErrorCode::INVALID_TIMESTAMP,
+        // Producers retry it.
+        ProduceError::SecondCluster => ErrorCode::NOT_ENOUGH_REPLICAS,
         ProduceError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
         ProduceError::Refused(ShardError::NoPartition) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         // The code for fetches is unknown to producers.

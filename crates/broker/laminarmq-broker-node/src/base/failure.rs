@@ -99,6 +99,8 @@ pub enum FailureKind {
     LostDirectory,
     /// The node was removed from its cluster.
     Removed,
+    /// The node has stopped cleanly, but its cluster has ended without a last restore point.
+    IncompleteBackup,
     /// Any other cause.
     Other,
 }

@@ -6,7 +6,8 @@ use crate::net::{HOW_TO_OPEN, resolve};
 pub use laminarmq_control::messages::*;
 pub use laminarmq_control::queues::{self, shares};
 pub use laminarmq_control::{
-    authorities, backup, explain, health, losses, mirrors, restores, tokens, usage,
+    authorities, backup, explain, health, losses, mirrors, passwords, restores, tokens,
+    topic_parts, usage,
 };
 use serde::de::DeserializeOwned;
 use std::io;

@@ -19,8 +19,11 @@ pub struct GroupConfig {
     /// most [`limits::GROUP_SESSION_CEILING`].
     pub session_timeout_max: Duration,
     /// How long the committed offsets of a group without members are retained. Default
-    /// [`limits::OFFSETS_RETENTION_DEFAULT`], at most [`limits::OFFSETS_RETENTION_MAX`].
+    /// [`limits::OFFSETS_RETENTION_DEFAULT`], at most [`limits::OFFSETS_RETENTION_MAX`]. With the default, an offset also stays
+    /// while its partition has the record at it.
     pub offsets_retention: Duration,
+    /// Offsets expire after `offsets_retention` even if that has its default value. Default `false`.
+    pub has_fixed_offsets_retention: bool,
     /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. At the limit, new groups
     /// are rejected; established ones may use a quarter more. Default and maximum [`limits::GROUP_STATE_BYTES_MAX`].
     pub state_bytes: u64,
@@ -39,6 +42,7 @@ impl Default for GroupConfig {
             session_timeout_min: limits::GROUP_SESSION_MIN_DEFAULT,
             session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
+            has_fixed_offsets_retention: false,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
             transaction_bytes: laminarmq_types::limits::TRANSACTION_STATE_BYTES_MAX,
             transactional_id_expiry: laminarmq_types::limits::TRANSACTIONAL_ID_RETENTION,
@@ -54,6 +58,8 @@ impl GroupConfig {
             session_timeout_min: self.session_timeout_min,
             session_timeout_max: self.session_timeout_max,
             offsets_retention: self.offsets_retention,
+            keeps_offsets_with_records: !self.has_fixed_offsets_retention
+                && self.offsets_retention == limits::OFFSETS_RETENTION_DEFAULT,
             state_bytes: self.state_bytes,
             ..CoordinatorConfig::default()
         }

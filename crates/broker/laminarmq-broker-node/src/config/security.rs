@@ -127,6 +127,8 @@ pub struct SecurityConfig {
     pub client_ca: Option<PathBuf>,
     /// How the subject of a client's certificate becomes a user, as Kafka's `ssl.principal.mapping.rules`.
     pub principal_rules: String,
+    /// Whether the default of `principal_rules` is meant, although the last start had other rules.
+    pub confirms_principal_rules: bool,
     /// The password of the user `admin`, read once in the life of a cluster. `None`: the broker generates one.
     pub admin_password_file: Option<PathBuf>,
     /// With SASL, these users log in on this node with these passwords. A user who is removed from here loses that login.
@@ -175,6 +177,7 @@ impl Default for SecurityConfig {
             certificate_names: BTreeSet::new(),
             client_ca: None,
             principal_rules: "DEFAULT".to_owned(),
+            confirms_principal_rules: false,
             admin_password_file: None,
             users: Passwords::default(),
             oauth: None,

@@ -55,6 +55,9 @@ pub const PRESSURE_CRITICAL: u64 = 30;
 /// With each further rise by this much, its steps grow by their usual length.
 pub const PRESSURE_PER_HASTE: u64 = 8;
 
+/// The interval at which the journal erases its copies if records were deleted. An erasure takes two checkpoints.
+pub const ERASURE_INTERVAL: Duration = Duration::from_secs(15);
+
 /// Maximum age of a part when its checkpoint begins. Each checkpoint delays some requests.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 

@@ -50,3 +50,13 @@ pub(crate) const DELAY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval at which the starts of the partitions are compared with the last point.
 pub(crate) const DELETION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The time between two demands for a last point.
+pub(crate) const LAST_POINT_DELAY: Duration = Duration::from_millis(300);
+
+/// The interval at which a stopping node looks for heartbeats, and for a point that another node has asked for.
+pub(crate) const LAST_POINT_POLL: Duration = Duration::from_millis(20);
+
+/// How long a stopping node waits for the heartbeats of the others. With one interval of its own, that is less than the time after
+/// which they call it unreachable.
+pub(crate) const HEARTBEAT_WAIT_MAX: Duration = Duration::from_millis(350);

@@ -1,8 +1,8 @@
 //! The backup of a node, as its services see it.
 
 use crate::backup::limits::{
-    MISSED_POINTS_MAX, POINT_PROBE_WAIT_MAX, POINT_WAIT_MAX, SLOW_POINT_WAIT_MAX,
-    STALLED_PROBE_WAIT_MAX,
+    LAST_POINT_DELAY, LAST_POINT_POLL, MISSED_POINTS_MAX, POINT_PROBE_WAIT_MAX, POINT_WAIT_MAX,
+    SLOW_POINT_WAIT_MAX, STALLED_PROBE_WAIT_MAX,
 };
 use futures_util::future::join;
 use laminarmq_backup::{Agent, Bucket, Summary};
@@ -13,7 +13,7 @@ use laminarmq_bucket::Location;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub struct Backup {
     stalled_after: AtomicU64,
     /// The topics that have last lost records without a point, each with the uptime of the agent.
     missed_points: Mutex<VecDeque<(Duration, String)>>,
+    has_missed_last_point: AtomicBool,
     /// One request at a time lists points.
     pub(super) listing: tokio::sync::Mutex<()>,
 }
@@ -54,6 +55,7 @@ impl Backup {
             agent: OnceLock::new(),
             stalled_after: AtomicU64::new(u64::MAX),
             missed_points: Mutex::default(),
+            has_missed_last_point: AtomicBool::new(false),
             listing: tokio::sync::Mutex::default(),
         })))
     }
@@ -125,16 +127,42 @@ impl Backup {
         self.missed_points.lock().expect("no holder panics")
     }
 
-    pub(crate) async fn precede_shutdown(&self) {
-        let point = match self.agent() {
-            Some(agent) => self.await_point(&agent, pause(POINT_WAIT_MAX)).await,
-            None => None,
+    /// Waits for a complete point with all that this node has acknowledged. `now_ms` is a time after it has stopped to take requests.
+    /// With `has_peers`, other nodes may stop at the same time, and the point that they have asked for will do.
+    pub(crate) async fn precede_shutdown(&self, now_ms: i64, has_peers: bool) -> bool {
+        let Some(agent) = self.agent() else {
+            return false;
         };
-        if !point.is_some_and(|point| point.is_complete()) {
-            tracing::warn!(
-                "the backup may lack the latest records, because it has not written a complete point in time; it continues after the next start"
-            );
+        let known_ms = agent.status().last_complete_ms;
+        let announced = async {
+            while agent.status().last_complete_ms <= known_ms.max(Some(now_ms)) {
+                pause(LAST_POINT_POLL).await;
+            }
+        };
+        let demanded = async {
+            loop {
+                match agent.request_point_before_deletion().await {
+                    Ok(point) if point.is_complete() => return,
+                    // A node that has stopped may have led the round or some partitions.
+                    _ => pause(LAST_POINT_DELAY).await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = demanded => true,
+            () = announced, if has_peers => true,
+            () = patience_of_deletion(&agent) => false,
         }
+    }
+
+    pub(crate) fn set_last_point_missed(&self) {
+        self.has_missed_last_point.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the stop of this node has ended the majority of its cluster without a last point.
+    pub fn has_missed_last_point(&self) -> bool {
+        self.has_missed_last_point.load(Ordering::Relaxed)
     }
 
     /// Waits for a new point until `patience` ends. After a wait in vain, it waits only if the store responds.

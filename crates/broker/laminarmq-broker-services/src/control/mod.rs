@@ -9,9 +9,9 @@ use crate::queues::{declared, leaders};
 use crate::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::security::audit::Outcome;
 use crate::security::logins::sessions;
-use crate::security::{authorities, explain, tokens};
+use crate::security::{authorities, explain, passwords, tokens};
 use crate::{
-    Origin, Principal, RequestContext, backup, clock_checks, disks, membership, mirrors,
+    Origin, Principal, RequestContext, backup, clock_checks, disks, founding, membership, mirrors,
     topic_restore,
 };
 use bytes::Bytes;
@@ -63,11 +63,13 @@ fn name(request: &Request) -> &'static str {
         Request::Discard { .. } => "DiscardCorrupt",
         Request::DiscardLost { .. } => "DiscardLost",
         Request::ConfirmTime => "ConfirmTime",
+        Request::ConfirmNew => "ConfirmNewCluster",
         Request::Connections { .. } => "ListConnections",
         Request::ChosenConfigs { .. } => "DescribeChosenConfigs",
         Request::Token(_) => "Token",
         Request::Authority(_) => "Authority",
         Request::Explain(_) => "ExplainAcl",
+        Request::Passwords(_) => "ComparePasswords",
         Request::Usage(_) => "DescribeUsage",
         Request::Queue(request) => declared::name(request),
         Request::Share(_) => "SharePartition",
@@ -177,11 +179,13 @@ async fn handle(
             loss,
         } => discard_lost(context, topic, partitions, loss).await?,
         Request::ConfirmTime => json!(clock_checks::confirm(context, alter(String::new())?).await?),
+        Request::ConfirmNew => json!(founding::confirm(context.node, alter(String::new())?).await?),
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::ChosenConfigs { after } => json!(chosen::page(context, after.as_deref())),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
         Request::Explain(request) => explain::handle(context, request)?,
+        Request::Passwords(it) => passwords::handle(context, it)?,
         Request::Usage(request) => usage::handle(context, request).await?,
         Request::Queue(request) => Box::pin(declared::handle(context, request)).await?,
         Request::Share(request) => return Box::pin(serve_other_node(context, request)).await,

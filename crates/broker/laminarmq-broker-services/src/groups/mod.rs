@@ -1,6 +1,7 @@
 //! Groups and their offsets. Requests about a group succeed only on its [`coordinator`].
 
 mod consumers;
+pub mod log_starts;
 mod offsets;
 mod routing;
 

@@ -118,7 +118,21 @@ const ACCIDENTAL_NODES_MAX: usize = 2;
 
 /// Another cluster expects one of its nodes at the address of this one. Either this node has started without its data directory
 /// and has begun a second cluster, or the other cluster has a wrong address.
+///
+/// A node that is not established rejects records from the moment at which this is a problem.
 pub(crate) fn second_cluster(context: &NodeContext) -> Option<Finding> {
+    let mut finding = calls_of_other_cluster(context);
+    let is_called = finding.as_ref().is_some_and(Finding::is_problem);
+    if context.founding.set_called(is_called)
+        && let Some(finding) = &mut finding
+    {
+        finding.summary.push_str(", and so it rejects records");
+        finding.next_step = format!("{}; {}", finding.next_step, crate::founding::CONFIRMATION);
+    }
+    finding
+}
+
+fn calls_of_other_cluster(context: &NodeContext) -> Option<Finding> {
     let callers = foreign_nodes(&context.cluster).into_iter();
     let callers = Vec::from_iter(callers.map(|(node, host)| format!("node {node} at {host}")));
     if callers.is_empty() {

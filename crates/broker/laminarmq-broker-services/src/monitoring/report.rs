@@ -32,6 +32,7 @@ pub(crate) async fn report(
     of_node.extend(full_shares);
     of_node.extend(health::connection_limit(node));
     of_node.extend(health::second_cluster(node));
+    of_node.extend(crate::founding::finding(node));
     of_node.extend(node.monitoring.start_file.finding());
     of_node.extend(waits::findings(node));
     of_node.extend(compaction::findings(context, &image).await);

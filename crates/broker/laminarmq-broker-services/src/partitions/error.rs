@@ -19,6 +19,10 @@ pub enum ProduceError {
     UnknownPartition,
     #[error("there is no topic with this id")]
     UnknownTopicId,
+    #[error(
+        "this node may have begun a second cluster, because its data directory was empty; see `laminarmq cluster health`"
+    )]
+    SecondCluster,
     #[error("the user lacks the right Write on the topic; see `laminarmq acl explain`")]
     Denied,
     #[error("invalid acks={0}: must be -1, 0 or 1")]

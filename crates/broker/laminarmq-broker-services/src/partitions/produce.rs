@@ -209,6 +209,9 @@ impl<'a> PartitionService<'a> {
         if topic.settings.is_mirror() {
             return Err(ShardError::Mirror.into());
         }
+        if self.context.founding.rejects_records() {
+            return Err(ProduceError::SecondCluster);
+        }
         Ok(topic)
     }
 

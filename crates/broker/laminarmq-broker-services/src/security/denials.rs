@@ -1,4 +1,5 @@
-//! Finds denials that can never match. An ACL that allows nothing is soon noticed, but one that denies nothing is not.
+//! Finds ACLs that can never match. Commands and routes reject all of them. Kafka's clients get an error only for a denial, because
+//! Kafka accepts both kinds, and only one that denies nothing goes unnoticed.
 //!
 //! Subjects of the registry and users with a password may have nearly any name, so a name that one of them has is never a flaw.
 
@@ -13,7 +14,7 @@ use laminarmq_types::access::{Operation, PatternType, Permission, ResourceType};
 use laminarmq_types::topic_names::{NameError, SCHEMAS_TOPIC, check_name};
 use std::sync::Arc;
 
-/// Why a denial can never match. It repeats no text of the ACL.
+/// Why an ACL can never match. It repeats no text of the ACL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
     #[error(
@@ -34,10 +35,19 @@ pub enum Flaw {
     Subject(SubjectFlaw),
 }
 
+/// `None` for an ACL that allows something.
 pub fn flaw(node: &NodeContext, pattern: &ResourcePattern, entry: &AclEntry) -> Option<Flaw> {
     if entry.permission != Permission::Deny {
         return None;
     }
+    flaw_of_any(node, pattern, entry)
+}
+
+pub fn flaw_of_any(
+    node: &NodeContext,
+    pattern: &ResourcePattern,
+    entry: &AclEntry,
+) -> Option<Flaw> {
     topic_flaw(node, pattern)
         .or_else(|| user_flaw(node, entry.principal.strip_prefix("User:")?))
         .or_else(|| {

@@ -32,7 +32,7 @@ pub(crate) fn handle(
     })
 }
 
-/// Says why, if this is a denial that can never match.
+/// Says why, if this ACL can never match.
 fn flaw(node: &NodeContext, rule: &Rule) -> Option<String> {
     let pattern = ResourcePattern {
         resource_type: ResourceType::from_code(rule.resource_type)?,
@@ -45,7 +45,7 @@ fn flaw(node: &NodeContext, rule: &Rule) -> Option<String> {
         operation: Operation::from_code(rule.operation)?,
         permission: Permission::from_code(rule.permission)?,
     };
-    denials::flaw(node, &pattern, &entry).map(|it| it.to_string())
+    denials::flaw_of_any(node, &pattern, &entry).map(|it| it.to_string())
 }
 
 fn decision(context: RequestContext<'_>, question: &Question) -> Result<Explanation, ControlError> {

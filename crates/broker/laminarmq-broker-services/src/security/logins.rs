@@ -22,10 +22,10 @@ mod verify;
 pub use conversation::{Conversation, Progress};
 pub(crate) use credentials::credential_of_salted;
 pub use credentials::{credentials_of, hash_of};
-pub use ending::{Ending, deleted, watch_users};
+pub use ending::{revoked, watch_users};
 pub use log_limit::LogLimit;
 pub(crate) use outcome::Validity;
-pub use outcome::{Failure, Identity, LoginError};
+pub use outcome::{Ending, Failure, Identity, LoginError};
 pub(crate) use state::Logins;
 
 use super::audit::{self, Outcome};

@@ -10,6 +10,7 @@ pub mod denials;
 pub mod explain;
 pub mod limits;
 pub mod logins;
+pub(crate) mod passwords;
 pub mod quotas;
 pub mod removed_users;
 pub mod rights;

@@ -2,6 +2,7 @@
 
 use crate::schemas;
 use laminarmq_backup::BackupError;
+use laminarmq_control::doubt::Doubt;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::queues::QueueError;
 use laminarmq_metadata::CreateError;
@@ -33,6 +34,12 @@ pub(crate) enum RestoreError {
         "point {0} has expired, so the tier of the topic may lack records; delete the new topic if it exists, and restore a later point"
     )]
     Expired(u64),
+    #[error(
+        "a topic of this name was deleted after point {earlier}, and point {newest} has a later one; choose point {earlier} for the deleted topic, or {newest} for the later one (--point)"
+    )]
+    Replaced { earlier: u64, newest: u64 },
+    #[error("{}: {}", .0, .0.hint())]
+    Doubt(#[from] Doubt),
     #[error("the topic was deleted, which has ended its restore")]
     Deleted,
     #[error(

@@ -7,9 +7,10 @@ use crate::schemas::{ChangeError, catch_up, change};
 use crate::topic_restore::limits::WARNINGS_MAX;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan};
+use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_schema::registry::{Deletion, SavedVersion, Which};
 
-/// Counts the versions in the plan. One that the registry rejects is a warning, since the records are useful without it.
+/// Counts the versions in the plan. If the registry rejects one, its id may belong to another schema, so the user must accept that.
 pub(super) async fn restore(
     context: RequestContext<'_>,
     archive: &Archive,
@@ -41,10 +42,14 @@ pub(super) async fn restore(
         };
         match result {
             Ok(()) => plan.schemas += 1,
-            Err(ChangeError::Rejected(why)) => plan.warnings.push(format!(
-                "version {} of the subject {:?} is not restored, so records with the schema id {} may be unreadable: {why}",
-                saved.version.number, saved.subject, saved.version.id
-            )),
+            Err(ChangeError::Rejected(why)) => {
+                let doubt = TopicPart::Schemas.doubt(format_args!(
+                    "version {} of the subject {:?} is not restored, so records with the schema id {} may be unreadable or misread: {why}",
+                    saved.version.number, saved.subject, saved.version.id
+                ));
+                plan.warnings
+                    .push(doubt.resolve(new.without.contains(&TopicPart::Schemas))?);
+            }
             Err(error) => return Err(error.into()),
         }
         plan.warnings.truncate(WARNINGS_MAX);

@@ -8,8 +8,10 @@ use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_backup::{Partial, Selection};
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
+use laminarmq_control::doubt::{Consent, Doubt};
 use laminarmq_control::queues::QueueError;
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoredLetters, SavedTopic};
+use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_metadata::queues::share_settings::DEAD_LETTER_TOPIC;
 use laminarmq_metadata::topics::settings::{RestoreSource, keep_tier};
 use laminarmq_metadata::topics::{ReplicationOrigin, Resource};
@@ -41,11 +43,17 @@ pub(super) async fn start(
     }
     let history = new.history.unwrap_or(image.backup().history);
     let (archive, newer) = Archive::select(node, history, &new.source, selection(new)).await?;
+    if new.point.is_none() && new.at_ms.is_none() {
+        check_not_replaced(&archive).await?;
+    }
     let metadata = archive.metadata().await?;
     let mut main = Planned::new(node, archive, metadata.state(), new.clone()).await?;
     main.warn_of_point(newer);
     let letters = main.plan_dead_letters(node, metadata.state()).await?;
     drop(metadata);
+    if !new.dry_run {
+        main.check_schemas(context).await?;
+    }
     let all = letters.iter().chain([&main]);
     let warning = lack_of_space(node, &Vec::from_iter(all.map(|planned| &planned.plan)));
     main.plan.warnings.extend(warning);
@@ -55,6 +63,19 @@ pub(super) async fn start(
         add_dead_letters(&mut main.plan, topic, plan);
     }
     main.apply(context).await
+}
+
+/// A producer creates a deleted topic again, and the newest point then has that one.
+async fn check_not_replaced(archive: &Archive) -> Result<(), RestoreError> {
+    let earlier = archive
+        .history
+        .before_replacement(&archive.point, &archive.topic);
+    earlier.await?.map_or(Ok(()), |earlier| {
+        Err(RestoreError::Replaced {
+            earlier: earlier.number,
+            newest: archive.point.summary.number,
+        })
+    })
 }
 
 /// A restore that has passed its checks, and has changed nothing yet.
@@ -109,7 +130,21 @@ impl Planned {
         warnings.extend(newer.map(|number| format!("the newer point {number} is partial, and is used only if you allow that (--allow-partial)")));
     }
 
-    /// Plans the missing topics of dead letters, and warns of those that were created again.
+    async fn check_schemas(&self, context: RequestContext<'_>) -> Result<(), RestoreError> {
+        let dry_run = NewRestore {
+            dry_run: true,
+            ..self.new.clone()
+        };
+        schemas::restore(
+            context,
+            &self.archive,
+            &dry_run,
+            &mut RestorePlan::default(),
+        )
+        .await
+    }
+
+    /// Plans the missing topics of dead letters. One that was created again keeps the letters of the point out.
     async fn plan_dead_letters(
         &mut self,
         node: &NodeContext,
@@ -127,14 +162,28 @@ impl Planned {
             };
             if let Some(present) = image.topic(&new.target) {
                 let old_id = metadata.topic(&new.source).map(|old| old.id);
-                if old_id != Some(present.topic.id) && self.archive.has_records_of(&new.source) {
-                    self.plan.warnings.extend(kept_letters(present, &source));
+                if old_id != Some(present.topic.id)
+                    && self.archive.has_records_of(&new.source)
+                    && let Some(doubt) = kept_letters(present, &source)
+                {
+                    let warning =
+                        doubt.resolve(self.new.without.contains(&TopicPart::DeadLetters))?;
+                    self.plan.warnings.push(warning);
                 }
                 continue;
             }
             let archive = Archive::open_topic(node, &source).await?;
             let planned = Self::new(node, archive, metadata, new).await?;
             if declared::holds_dead_letters(&planned.image) {
+                if planned.plan.incomplete_partitions > 0 {
+                    let what = format_args!(
+                        "the point is partial for {}, which may lack its latest dead letters",
+                        planned.new.target
+                    );
+                    let warning =
+                        Doubt::new(what, Consent::AllowPartial).resolve(self.new.allows_partial)?;
+                    self.plan.warnings.push(warning);
+                }
                 missing.push(planned);
             }
         }
@@ -191,11 +240,6 @@ fn check_schedules(
 }
 
 fn add_dead_letters(plan: &mut RestorePlan, topic: String, letters: RestorePlan) {
-    if letters.incomplete_partitions > 0 {
-        plan.warnings.push(format!(
-            "the point is partial for {topic}, which may lack its latest dead letters"
-        ));
-    }
     plan.warnings.extend(letters.warnings);
     plan.dead_letters.push(RestoredLetters {
         topic,
@@ -261,15 +305,15 @@ fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &T
     topic.replication_factor = None;
 }
 
-/// The warning for a topic of dead letters that is not the one in the point. `None`: it is being restored from there.
-fn kept_letters(present: &TopicImage, source: &SavedTopic) -> Option<String> {
+/// For a topic of dead letters that is not the one in the point. `None`: it is being restored from there.
+fn kept_letters(present: &TopicImage, source: &SavedTopic) -> Option<Doubt> {
     let running = present.settings.restore.as_ref().map(saved_topic);
     (running.as_ref() != Some(source)).then(|| {
-        format!(
+        TopicPart::DeadLetters.doubt(format_args!(
             "{} exists, and is not changed; if it lacks the dead letters of the point, run \
              `laminarmq topic restore {} --point {} --as NEW`",
             present.topic.name, source.name, source.point
-        )
+        ))
     })
 }
 

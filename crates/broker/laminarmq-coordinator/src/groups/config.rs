@@ -10,6 +10,8 @@ pub struct CoordinatorConfig {
     pub session_timeout_min: Duration,
     pub session_timeout_max: Duration,
     pub offsets_retention: Duration,
+    /// Whether an offset stays beyond its retention while its partition has the record at it.
+    pub keeps_offsets_with_records: bool,
     pub state_bytes: u64,
     /// Minimum size of the commands between two checkpoints.
     pub checkpoint_bytes: u64,
@@ -29,6 +31,7 @@ impl Default for CoordinatorConfig {
             session_timeout_min: limits::GROUP_SESSION_MIN_DEFAULT,
             session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
+            keeps_offsets_with_records: false,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
             checkpoint_bytes: limits::GROUP_CHECKPOINT_BYTES_MIN,
         }

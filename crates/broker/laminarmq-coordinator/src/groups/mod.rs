@@ -62,7 +62,7 @@ use hosted::{GroupHost, Outputs};
 pub use kafka_records::{record_times, to_batches};
 pub use lag::{GroupLag, PartitionLag};
 pub use partitioner::{GROUPS_PARTITIONS, partition_for};
-pub use record::{CommittedOffset, OffsetKey};
+pub use record::{CommittedOffset, LogStarts, OffsetKey};
 pub use request::{
     Answer, Commit, Description, GroupError, GroupLimit, GroupOverview, GroupStateName,
     GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,

@@ -20,6 +20,9 @@ pub struct OffsetKey {
     pub partition: i32,
 }
 
+/// Lower bounds of the start offsets of partitions. Those that are missing may have all their records.
+pub type LogStarts = std::collections::BTreeMap<OffsetKey, i64>;
+
 /// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {

@@ -104,6 +104,13 @@ impl NodeLiveness {
         unreachable.map(|(node, _)| *node).collect()
     }
 
+    /// Whether another node has sent a heartbeat during `tick`, or later.
+    pub fn has_heard_since(&self, node: NodeId, tick: u64) -> bool {
+        let all = self.heartbeats();
+        all.get(&node)
+            .is_some_and(|it| it.last.load(Ordering::Relaxed) >= tick)
+    }
+
     /// Whether a node that has just joined or started has not sent a heartbeat yet. It is too early to call that one down.
     pub fn awaits_first_heartbeat(&self) -> bool {
         let now = self.ticks();

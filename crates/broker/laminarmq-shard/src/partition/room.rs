@@ -102,6 +102,20 @@ impl<O: ShardTypeConfig> Partition<O> {
                 || (self.space.has_full_nodes() && reclaim::begins_without_roll(log)))
     }
 
+    /// Seals the write segment with the entry of a requested trim, so that the deleted records can leave the disk at once.
+    pub(crate) fn roll_for_trim(&mut self, to: laminarmq_replica::TrimTo) {
+        let deletes_nearly_all = self.replica.start_after(to).is_ok_and(|(first, offset)| {
+            offset > self.replica.start_offset()
+                && reclaim::leaves_small_rest(self.replica.log(), first)
+        });
+        if deletes_nearly_all
+            && Scarcity::of(&*self.space) == Scarcity::Plenty
+            && self.has_room_for_roll()
+        {
+            self.replica.roll_next();
+        }
+    }
+
     /// Takes the room for a roll that lets deleted records free their space. The copy waits for open transactions, so until they end,
     /// the roll would only take more of a full disk. Batches that wait for space could not be withdrawn from a sealed segment.
     pub(super) fn has_room_for_roll(&self) -> bool {

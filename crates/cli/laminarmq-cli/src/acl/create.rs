@@ -9,7 +9,7 @@ use laminarmq_admin::spread::Nodes;
 use laminarmq_admin::users;
 use laminarmq_query::quoting::shell_flag;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::selection::{SelectionArgs, usage};
@@ -20,6 +20,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq acl create --principal shop --produce --topic-prefix orders
   laminarmq acl create --principal billing --consume --topic orders --group billing
+  laminarmq acl create --principal support --inspect --topic mails,dlq.mails
   laminarmq acl create --principal monitor --operation describe --topic '*' --group '*' --cluster
   laminarmq acl create --principal shop --operation all --topic '*' --host 10.9.0.0/16 --deny
 
@@ -50,11 +51,22 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     selection
         .check_complete()
         .map_err(|incomplete| usage(&incomplete))?;
+    // A group may have such a name, but a denial that misses its groups would go unnoticed.
+    let mut groups = selection
+        .patterns
+        .iter()
+        .filter(|pattern| args.deny && pattern.resource_type != TOPIC);
+    if let Some(star) = groups.find_map(star_warning) {
+        return Err(Failure::usage(star));
+    }
     let client = args.brokers.connect().await?;
     let planned = acls::plan_create(&client, selection, if args.deny { DENY } else { ALLOW }).await;
     let plan = planned.map_err(|error| match error {
         CreateError::Incomplete(incomplete) => usage(&incomplete),
-        CreateError::Flaw(flaw) => Failure::failed(&flaw).hint(&flaw.reason),
+        CreateError::Flaw(flaw) => {
+            let star = star_warning(&flaw.acl.pattern);
+            Failure::failed(&flaw).hint(star.as_ref().unwrap_or(&flaw.reason))
+        }
         CreateError::Client(error) => error.into(),
     })?;
     if !args.dry_run {
@@ -63,11 +75,16 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
         await_change(&nodes).await;
     }
     let printed = print(args, &plan);
-    warnings(args, selection).into_iter().for_each(output::warn);
+    for warning in warnings(args, selection) {
+        output::warn(Harmless::Advice, warning);
+    }
     for user in users::without_password(&client, &selection.users).await {
-        output::warn(format_args!(
-            "there is no user `{user}` with a password; the ACLs apply to a later one, and to a certificate or token with that name"
-        ));
+        output::warn(
+            Harmless::Advice,
+            format_args!(
+                "there is no user `{user}` with a password; the ACLs apply to a later one, and to a certificate or token with that name"
+            ),
+        );
     }
     printed
 }

@@ -5,7 +5,7 @@ use laminarmq_admin::acls::{self, ALLOW, Acl, DENY, DeletePlan, Selection};
 use laminarmq_admin::spread::Nodes;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::selection::{Permissions, SelectionArgs};
@@ -88,9 +88,12 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
 fn check(args: &DeleteArgs, plan: &DeletePlan) -> Result<(), Failure> {
     if plan.wider > 0 {
         let count = human::plural(plan.wider as u64, "ACL");
-        output::warn(format_args!(
-            "this keeps {count} with another prefix, a wildcard or the operation `all`, which may still allow it; `laminarmq acl list` with these flags shows them"
-        ));
+        output::warn(
+            Harmless::Decided,
+            format_args!(
+                "this keeps {count} with another prefix, a wildcard or the operation `all`, which may still allow it; `laminarmq acl list` with these flags shows them"
+            ),
+        );
     }
     if plan.keeps_denials {
         output::note("note: ACLs that deny are kept; --deny selects them");

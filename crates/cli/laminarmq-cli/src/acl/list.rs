@@ -3,7 +3,7 @@
 use clap::Args;
 use laminarmq_admin::acls::{self, Reach};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 
 use super::rule;
 use super::selection::{Permissions, SelectionArgs};
@@ -54,7 +54,7 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     }
     out.flush()?;
     for flaw in acls::stored_flaws(&client, &acls).await {
-        output::warn(format_args!("{flaw}: {}", flaw.reason));
+        output::warn(Harmless::Found, format_args!("{flaw}: {}", flaw.reason));
     }
     Ok(())
 }

@@ -24,8 +24,11 @@ pub(crate) struct SelectionArgs {
     /// What a consumer needs: read and describe on topics, read on groups
     #[arg(long, alias = "consumer")]
     consume: bool,
+    /// To look at queues and their jobs, and change nothing: read and describe on topics, describe on the groups of their names
+    #[arg(long)]
+    inspect: bool,
     /// Single operations instead, separated by commas
-    #[arg(long = "operation", value_name = "NAME", value_delimiter = ',', ignore_case = true, conflicts_with_all = ["produce", "consume"])]
+    #[arg(long = "operation", value_name = "NAME", value_delimiter = ',', ignore_case = true, conflicts_with_all = ["produce", "consume", "inspect"])]
     operations: Vec<Operation>,
     /// A topic, or '*' for all topics; may be repeated, like the following flags
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_topic)]
@@ -71,6 +74,7 @@ impl SelectionArgs {
             users: self.users.clone(),
             produce: self.produce,
             consume: self.consume,
+            inspect: self.inspect,
             operations: self.operations.clone(),
             patterns: self.patterns(),
             hosts: self.hosts.clone(),
@@ -104,7 +108,9 @@ impl SelectionArgs {
 pub(super) fn usage(incomplete: &Incomplete) -> Failure {
     let failure = Failure::usage(incomplete);
     match incomplete {
-        Incomplete::NoOperation => failure.hint("add --produce, --consume or --operation NAME"),
+        Incomplete::NoOperation => {
+            failure.hint("add --produce, --consume, --inspect or --operation NAME")
+        }
         Incomplete::NoResource => failure.hint(format_args!("add {RESOURCE_FLAGS}")),
         Incomplete::Operation(_, pattern) | Incomplete::Resource(pattern) => {
             let fitting =

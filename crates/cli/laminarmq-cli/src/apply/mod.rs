@@ -23,7 +23,7 @@ use clap::Args;
 use laminarmq_admin::spread::Nodes;
 use laminarmq_admin::{Admin, ClientError};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use self::execute::Outcome;
@@ -73,7 +73,7 @@ pub(crate) struct ApplyArgs {
     /// Apply changes that delete records, without asking
     #[arg(long)]
     allow_data_loss: bool,
-    /// Also set the passwords of users that exist
+    /// Replace the passwords of existing users; without it, a password that differs from the declared one is a conflict
     #[arg(long)]
     set_passwords: bool,
     /// Print the JSON Schema of the files, for editors
@@ -118,7 +118,9 @@ pub(super) async fn run(args: Box<ApplyArgs>) -> Result<(), Failure> {
             .print(&mut out)
             .and_then(|()| out.flush());
     }
-    plan.warnings.iter().for_each(output::warn);
+    for warning in &plan.warnings {
+        output::warn(Harmless::Found, warning);
+    }
     let mut run = Run {
         args: &args,
         session,

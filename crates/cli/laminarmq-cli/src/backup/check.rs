@@ -3,7 +3,7 @@
 use clap::Args;
 use laminarmq_backup::{BackupError, CheckError, Requirement, StoreError};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::{Value, json};
 
 use super::point::PointArgs;
@@ -79,12 +79,12 @@ pub(super) async fn run(CheckArgs { store, json }: CheckArgs) -> Result<(), Fail
     match verified.map(|()| points.first()) {
         Ok(Some(_)) if is_usable => Ok(()),
         Ok(Some(_)) if is_read_only => {
-            output::warn(format_args!("{location} is read-only here, so writes, conditional writes and deletions could not be tried; a broker needs them"));
+            output::warn(Harmless::Found, format_args!("{location} is read-only here, so writes, conditional writes and deletions could not be tried; a broker needs them"));
             Ok(())
         }
         Ok(None) if is_read_only => Err(lacking.hint("it is read-only here, and has no restore point")),
         Ok(None) if is_usable => {
-            output::warn(format_args!("{location} has no restore point, so none was verified"));
+            output::warn(Harmless::Found, format_args!("{location} has no restore point, so none was verified"));
             Ok(())
         }
         Ok(Some(_)) => Err(lacking.hint("its newest point is intact; `laminarmq backup verify` checks only that, and writes nothing")),
@@ -120,7 +120,10 @@ async fn verify_newest(
         let verified = match listing {
             Ok(listing) => verify::verify(args, &history, &listing).await,
             Err(error) if has_readable && is_of_another_key(&error) => {
-                output::warn(format_args!("history {id} was not verified: {error}"));
+                output::warn(
+                    Harmless::Found,
+                    format_args!("history {id} was not verified: {error}"),
+                );
                 continue;
             }
             Err(error) => Err(Failure::failed(error)),

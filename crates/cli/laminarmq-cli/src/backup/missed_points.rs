@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use laminarmq_client::{Client, clock};
 use laminarmq_control::backup::BackupRequest;
 use laminarmq_control::messages::Request;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use tokio::time::timeout;
 
 /// A node that hangs delays the command by at most this time.
@@ -25,10 +25,13 @@ pub(crate) async fn watch<T>(
         .await
         .unwrap_or_default();
     for topic in topics.iter().filter(|topic| missed.contains(**topic)) {
-        output::warn(format_args!(
-            "the backup may lack the latest deleted records of `{topic}`, because it has written no point in time; \
+        output::warn(
+            Harmless::Decided,
+            format_args!(
+                "the backup may lack the latest deleted records of `{topic}`, because it has written no point in time; \
              see `laminarmq backup status`"
-        ));
+            ),
+        );
     }
     result
 }

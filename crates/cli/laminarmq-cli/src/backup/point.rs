@@ -8,7 +8,7 @@ use laminarmq_backup::{
 use laminarmq_client::clock;
 use laminarmq_control::backup::PointView;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use serde_json::{Value, json};
 
 use super::store::choose_history;
@@ -74,11 +74,14 @@ impl PointArgs {
                 })?;
         let newest = listing.points.values().rfind(|it| matches(it));
         if let Some(newer) = newest.filter(|it| it.number > point.summary.number) {
-            output::warn(format_args!(
-                "using {}, the last complete one; --allow-partial uses the newer {}",
-                title(view(&point.summary)),
-                title(view(newer))
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "using {}, the last complete one; --allow-partial uses the newer {}",
+                    title(view(&point.summary)),
+                    title(view(newer))
+                ),
+            );
         }
         Ok(point)
     }

@@ -8,7 +8,7 @@ use laminarmq_backup::{Expiry, ExpiryMode, History, HistoryId, Listing};
 use laminarmq_client::clock;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use super::point::time_text;
@@ -86,9 +86,12 @@ async fn delete_old(
         .await
         .map_err(Failure::failed)?;
     if let Some((number, error)) = expiry.damaged.first_key_value() {
-        output::warn(format_args!(
-            "point {number} is damaged, and keeps all that it may need until `--damaged` deletes it: {error}"
-        ));
+        output::warn(
+            Harmless::Decided,
+            format_args!(
+                "point {number} is damaged, and keeps all that it may need until `--damaged` deletes it: {error}"
+            ),
+        );
     }
     plan.line(format_args!(
         "{} to delete from before {}",
@@ -117,9 +120,12 @@ async fn delete_old(
             .map_err(Failure::failed)?;
     }
     if let Some(error) = &expiry.mark_error {
-        output::warn(format_args!(
-            "the deleted points are not marked, so health may report them as lost; run `laminarmq backup prune --damaged` once the store accepts writes: {error}"
-        ));
+        output::warn(
+            Harmless::Decided,
+            format_args!(
+                "the deleted points are not marked, so health may report them as lost; run `laminarmq backup prune --damaged` once the store accepts writes: {error}"
+            ),
+        );
     }
     if args.json.json {
         out.json(&json!({
@@ -145,6 +151,7 @@ async fn delete_damaged(
     let newest = listing.numbers().pop_last().unwrap_or(0);
     if !damaged.split_off(&newest).is_empty() {
         output::warn(
+            Harmless::Decided,
             "the newest point is damaged, and stays until there is a later one; run `laminarmq backup now`, and then this command again",
         );
     }

@@ -11,7 +11,7 @@ use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use super::survey;
@@ -58,8 +58,9 @@ pub(super) async fn run(args: &ResumeArgs) -> Result<(), Failure> {
         name: EXPIRY_SUSPENDED.to_owned(),
     }];
     for topic in topics.keys() {
-        let lost = losses::of_change(&client, ConfigTarget::Topic(topic.clone()), &change).await;
-        for sentence in losses::describe(&lost) {
+        let change_plan =
+            losses::plan_change(&client, ConfigTarget::Topic(topic.clone()), &change).await;
+        for sentence in losses::describe_plan(&change_plan) {
             plan.line(sentence);
         }
     }
@@ -104,9 +105,12 @@ async fn suspended(client: &Client, named: &[String]) -> Result<Topics, Failure>
         if all.contains(name) {
             topics.insert(name.clone(), settings.unwrap_or_default());
         } else {
-            output::warn(format_args!(
-                "topic `{name}` stays as it is: its expiry is not suspended, or its restore is unfinished"
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "topic `{name}` stays as it is: its expiry is not suspended, or its restore is unfinished"
+                ),
+            );
         }
     }
     Ok(topics)

@@ -4,7 +4,7 @@ use laminarmq_admin::health::Health;
 use laminarmq_client::Client;
 use laminarmq_control::backup::BackupReport;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use crate::BrokerArgs;
 use crate::brokers::control;
@@ -28,7 +28,10 @@ pub(super) async fn health(client: &Client) -> Result<Health, Failure> {
         return Err(Failure::failed(error));
     }
     for (node, error) in seen.without_report() {
-        output::warn(format_args!("node {node} has sent no report: {error}"));
+        output::warn(
+            Harmless::Found,
+            format_args!("node {node} has sent no report: {error}"),
+        );
     }
     Ok(health)
 }

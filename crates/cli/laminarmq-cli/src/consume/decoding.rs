@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use laminarmq_client::{ClientError, Delivery};
 use laminarmq_kafka::batch::Record;
 use laminarmq_schema::{Part, Schema, SchemaId, TopLevelBytes};
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use crate::registry::{Registry, RegistryError};
 
@@ -80,11 +80,14 @@ impl Decoder {
                 (Ok(json), Part::Key) => record.key = Some(json.into()),
                 (Ok(json), Part::Value) => record.value = Some(json.into()),
                 (Err(why), _) if !std::mem::replace(&mut self.has_warned, true) => {
-                    output::warn(format_args!(
-                        "cannot decode the {} at {partition}/{} with the schema {id}: {why}; such records are printed unchanged",
-                        part.name(),
-                        record.offset
-                    ));
+                    output::warn(
+                        Harmless::Cautious,
+                        format_args!(
+                            "cannot decode the {} at {partition}/{} with the schema {id}: {why}; such records are printed unchanged",
+                            part.name(),
+                            record.offset
+                        ),
+                    );
                 }
                 (Err(_), _) => {}
             }

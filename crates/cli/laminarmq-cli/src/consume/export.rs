@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_client::{Assignment, CheckedConsumer, Client, ClientError, Delivery, Missing};
+use laminarmq_client::{Assignment, CheckedConsumer, ClientError, Delivery, Missing, copied};
 use laminarmq_kafka::batch::Compression;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
@@ -16,11 +16,13 @@ use laminarmq_text::print::json;
 use serde_json::json;
 
 use super::export_file::{Content, ExportFile};
+use super::export_parts;
 use super::stop::StopSignal;
 use crate::isolation::{IsolationArgs, await_open_transactions, check_complete};
+use crate::registry::RegistryArgs;
 use crate::topic_config::TopicConfig;
-use crate::transfer::finished_jobs::{self, UnfinishedJobs};
-use crate::transfer::{Losses, codec_field};
+use crate::transfer::schemas::{self, SavedSchema, SourceSchemas};
+use crate::transfer::{Description, LossArgs, Losses, PartArgs, codec_field};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -36,7 +38,11 @@ records to a topic again.
 After Ctrl-C or any failure, run the same command again to continue: the records so far are in
 FILE.part. If FILE is complete, the records that are new since then are added to it. Exports to
 standard output cannot be continued. The command fails if the topic has another history than the
-file, as after a restore, or if an open transaction holds back records.";
+file, as after a restore, if it has deleted records before they were exported, or if an open
+transaction holds back records.
+
+The file also has the configs and the schemas of the topic, and the settings and the schedules of a
+queue. It cannot have dead letters: export `dlq.NAME` too, and add --without dead-letters.";
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 256 * 1024;
@@ -50,12 +56,21 @@ pub(crate) struct ExportArgs {
     /// The same as FILE
     #[arg(short, long, value_name = "FILE", conflicts_with = "file")]
     output: Option<PathBuf>,
+    /// Continue the export of a queue that has finished jobs since it began, although an import runs them again
+    #[arg(long)]
+    all_jobs: bool,
+    #[command(flatten)]
+    parts: PartArgs,
+    #[command(flatten)]
+    losses: LossArgs,
     #[command(flatten)]
     isolation: IsolationArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(crate) json: JsonArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
 }
 
 /// The destination of the records.
@@ -81,6 +96,9 @@ struct Export {
     buffer: Vec<u8>,
     /// Written with the first record.
     config: Option<TopicConfig>,
+    schemas: SourceSchemas,
+    /// Those of the topic's subjects that the first line of the file lacks. They are written with the next record.
+    new_schemas: Vec<SavedSchema>,
     /// The codec that a line named last.
     codec: Compression,
     losses: Losses,
@@ -106,26 +124,37 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let path = args.file.as_deref().or(args.output.as_deref());
     let path = path.filter(|file| *file != Path::new("-"));
-    let mut config = TopicConfig::of(&client, &topic).await?;
+    let open_transactions = await_open_transactions(&client, &topic).await?;
+    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
+    let description = Box::pin(export_parts::describe(
+        &client,
+        &topic,
+        &bounds,
+        (&args.registry, &args.brokers),
+        &args.parts,
+    ))
+    .await?;
     let (sink, earlier) = match path {
         Some(path) => {
-            let (file, content) = ExportFile::open(path, &topic.name, &config)?;
+            let (file, content) = ExportFile::open(path, &topic.name, &description.config)?;
             (Sink::File(file), content)
         }
         None => (Sink::Stdout(Out::stdout()), Content::default()),
     };
-    let open_transactions = await_open_transactions(&client, &topic).await?;
-    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
-    config.start_offsets = bounds.values().map(|(start, _)| *start).collect();
-    config.has_finished_jobs = finished_jobs::is_queue(&config)
-        && earlier.records == 0
-        && may_have_finished_jobs(&client, &topic.name, &bounds).await;
-    let mut export = Export::new(sink, &topic.name, config, &earlier);
-    let assignments = export.assign(bounds, &earlier);
-    let opening = CheckedConsumer::open(&client, &topic.name, &assignments, &earlier.landmarks);
-    let consumer = match opening.await {
-        Ok(consumer) => consumer,
-        Err(error) => return export.sink.abandon().and(Err(unread(error))),
+    let mut checked = export_parts::check(&topic.name, &description.config, &earlier, &args.parts);
+    if let Err(doubt) = export_parts::check_jobs(&topic.name, &description.config, &earlier) {
+        checked = checked.and_then(|()| output::resolve(doubt, args.all_jobs));
+    }
+    let mut export = Export::new(sink, args, description, &earlier);
+    let opening = async {
+        checked?;
+        let assignments = export.assign(bounds, &earlier)?;
+        let opened = CheckedConsumer::open(&client, &topic.name, &assignments, &earlier.landmarks);
+        Ok::<_, Failure>((opened.await.map_err(unread)?, assignments))
+    };
+    let (consumer, assignments) = match opening.await {
+        Ok(opened) => opened,
+        Err(failure) => return export.sink.abandon().and(Err(failure)),
     };
     let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
     let progress = Progress::new(
@@ -137,11 +166,10 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     // After an interruption too: all records that were read are kept.
     let end = end.and(export.flush());
     progress.finish();
-    if end.is_ok() && export.config.is_some() {
-        output::warn(format_args!(
-            "`{}` has no records, so the export lacks its partitions and configs: `laminarmq topic copy` keeps them",
-            topic.name
-        ));
+    if let Some(config) = export.config.as_ref().filter(|_| end.is_ok())
+        && let Err(doubt) = export_parts::check_empty(&topic.name, config, &args.parts)
+    {
+        return export.sink.abandon().and(Err(doubt.into()));
     }
     let all = human::plural(earlier.records + export.records, "record");
     let (Sink::File(file), Some(path)) = (export.sink, path) else {
@@ -162,20 +190,14 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     check_complete("export", &exported.open_transactions)
 }
 
-/// An export does not need the right to describe the group of the queue.
-async fn may_have_finished_jobs(
-    client: &Client,
-    queue: &str,
-    bounds: &BTreeMap<i32, (i64, i64)>,
-) -> bool {
-    let found = UnfinishedJobs::find(client, queue, bounds).await;
-    !found.is_ok_and(|jobs| jobs.bounds == *bounds && jobs.mixed_partition.is_none())
-}
-
 /// Gives the file its name if the export has ended without an error. `all` says how many records it has.
 fn finish_file(file: ExportFile, end: Result<(), Failure>, all: &str) -> Result<(), Failure> {
     let part = file.part().display().to_string();
-    end.and_then(|()| file.finish()).map_err(|failure| {
+    let finished = match end {
+        Ok(()) => file.finish(),
+        Err(failure) => file.keep_time().and(Err(failure)),
+    };
+    finished.map_err(|failure| {
         if matches!(failure.cause(), Some(ClientError::OtherHistory { .. })) {
             return failure.also(format_args!("{part} has {all}"));
         }
@@ -232,18 +254,31 @@ fn report(
 }
 
 impl Export {
-    fn new(sink: Sink, topic: &str, config: TopicConfig, earlier: &Content) -> Self {
+    fn new(sink: Sink, args: &ExportArgs, description: Description, earlier: &Content) -> Self {
+        let topic = &args.topic;
+        let config = description.config;
         let is_new = earlier.records == 0;
-        let read_ms = (!is_new).then_some(earlier.modified_ms);
+        let mut losses = Losses::new(topic, "exported", args.losses);
+        losses.continue_after((!is_new).then_some(earlier.modified_ms), config.cleanup());
+        let stored = earlier
+            .first
+            .as_ref()
+            .and_then(|first| first.schemas.as_ref());
+        let new_schemas = config
+            .schemas
+            .clone()
+            .filter(|schemas| !is_new && stored != Some(schemas));
         Self {
             fields: match &sink {
                 Sink::Stdout(out) if out.is_terminal() => Fields::Escaped,
                 _ => Fields::Raw,
             },
             sink,
-            topic: topic.to_owned(),
+            topic: topic.clone(),
             buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
-            losses: Losses::new(topic, "exported", config.cleanup(), read_ms),
+            losses,
+            schemas: description.schemas,
+            new_schemas: new_schemas.unwrap_or_default(),
             config: is_new.then_some(config),
             codec: Compression::None,
             records: 0,
@@ -252,12 +287,16 @@ impl Export {
     }
 
     /// The records within these `bounds` that the file does not have.
-    fn assign(&mut self, bounds: BTreeMap<i32, (i64, i64)>, earlier: &Content) -> Vec<Assignment> {
+    fn assign(
+        &mut self,
+        bounds: BTreeMap<i32, (i64, i64)>,
+        earlier: &Content,
+    ) -> Result<Vec<Assignment>, Failure> {
         let mut assignments = Vec::new();
         for (partition, (start, end)) in bounds {
             let next = earlier.next.get(&partition).copied().unwrap_or(start);
             if next < start {
-                self.losses.gap(partition, next..start);
+                self.losses.gap(partition, next..start)?;
             }
             assignments.push(Assignment {
                 partition,
@@ -265,7 +304,7 @@ impl Export {
                 to: Some(end),
             });
         }
-        assignments
+        Ok(assignments)
     }
 
     async fn write_all(
@@ -297,10 +336,14 @@ impl Export {
     }
 
     fn write(&mut self, delivery: &Delivery) -> Result<(), Failure> {
-        self.losses.check(delivery);
+        self.losses.check(delivery)?;
         for record in delivery.records_with_codec() {
             let (record, codec) = record?;
-            self.losses.check_headers(&record);
+            self.losses.check_headers(&record)?;
+            let names = copied::header_names(&record);
+            let named = copied::headers(&record, &names);
+            let needed = self.schemas.of_record(&copied::record(&record, &named))?;
+            self.new_schemas.extend(needed);
             let headers = record.headers.iter();
             let headers = headers
                 .map(|header| (header.key_text().into_owned(), header.value.clone()))
@@ -317,6 +360,9 @@ impl Export {
             json::render(&printable, self.fields, &mut self.buffer);
             if let Some(config) = self.config.take() {
                 config.add_to_line(&mut self.buffer);
+            }
+            if !self.new_schemas.is_empty() {
+                schemas::add_to_line(std::mem::take(&mut self.new_schemas), &mut self.buffer);
             }
             if ![Compression::None, self.codec].contains(&codec) {
                 self.codec = codec;

@@ -10,10 +10,12 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufRead, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use laminarmq_client::Landmark;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use super::export_format::ExportFormat;
 use super::export_line;
@@ -33,6 +35,8 @@ pub(super) struct Content {
     pub(super) bytes: u64,
     /// The time of the last write, in milliseconds since the epoch.
     pub(super) modified_ms: i64,
+    /// The topic as the first line describes it.
+    pub(super) first: Option<Arc<TopicConfig>>,
 }
 
 impl Content {
@@ -50,6 +54,8 @@ pub(super) struct ExportFile {
     file: File,
     format: ExportFormat,
     was_complete: bool,
+    /// The time of the last write before this run.
+    modified: SystemTime,
 }
 
 impl ExportFile {
@@ -106,6 +112,10 @@ impl ExportFile {
                 Failure::failed(what).hint("export it to another file")
             }
         })?;
+        let modified = file
+            .metadata()
+            .and_then(|found| found.modified())
+            .map_err(cannot)?;
         let cut = file.set_len(content.bytes);
         cut.and_then(|()| file.seek(SeekFrom::End(0)))
             .map_err(cannot)?;
@@ -120,6 +130,7 @@ impl ExportFile {
                 file,
                 format,
                 was_complete: is_complete,
+                modified,
             },
             content,
         ))
@@ -139,8 +150,15 @@ impl ExportFile {
         &self.part
     }
 
+    /// The time of the file says when the topic was last read to its end, so an incomplete run does not count.
+    pub(super) fn keep_time(&self) -> Result<(), Failure> {
+        let kept = self.file.set_modified(self.modified);
+        kept.map_err(|error| cannot("write", &self.part, &error))
+    }
+
     /// Leaves a file to which nothing was written as it was found.
     pub(super) fn abandon(self) -> Result<(), Failure> {
+        self.keep_time()?;
         if self.was_complete {
             self.finish()
         } else {
@@ -175,10 +193,13 @@ fn format(path: &Path, existing: &Path, topic: &str) -> Result<ExportFormat, Fai
     if !is_plain || matches!(named, Ok(ExportFormat::Plain)) {
         return named;
     }
-    output::warn(format_args!(
-        "{} is an export in uncompressed JSON Lines, despite its name, and is continued as such",
-        existing.display()
-    ));
+    output::warn(
+        Harmless::Cautious,
+        format_args!(
+            "{} is an export in uncompressed JSON Lines, despite its name, and is continued as such",
+            existing.display()
+        ),
+    );
     Ok(ExportFormat::Plain)
 }
 
@@ -288,8 +309,10 @@ fn scan_lines(
             if first.partitions != config.partitions {
                 return Err(Unusable::Partitions(first.partitions));
             }
-            warn_of_outdated(&first, config);
-            content.next.extend((0..).zip(first.start_offsets));
+            content
+                .next
+                .extend((0..).zip(first.start_offsets.iter().copied()));
+            content.first = Some(Arc::new(first));
         }
         let next = content.next.entry(partition).or_insert(0);
         if offset < *next {
@@ -306,18 +329,6 @@ fn scan_lines(
     };
     content.set_landmark(previous_partition, &previous_line);
     Ok(ending)
-}
-
-/// Warns if a topic that is created with the `first` configs would remove records that the topic retains `now`.
-fn warn_of_outdated(first: &TopicConfig, now: &TopicConfig) {
-    let losses = now.losses(&first.configs);
-    if !losses.is_empty() {
-        output::warn(format_args!(
-            "the file has the configs of its first export, not {}: export to a new file, or create the topic \
-             before an import",
-            losses.join(", ")
-        ));
-    }
 }
 
 /// The partition and offset of a line that begins with `start`.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 
+use laminarmq_admin::{Consent, Doubt};
 use laminarmq_client::clock;
 use laminarmq_client::{
     Assignment, Checkpoint, Client, ClientError, Consumer, Delivery, Heartbeats, Member, Missing,
@@ -17,7 +18,7 @@ use laminarmq_client::{
 use laminarmq_kafka::ErrorCode;
 use laminarmq_query::Bounds;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 use tokio::time::timeout;
 
 use super::ConsumeArgs;
@@ -86,6 +87,7 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> 
         topic: &topic,
         begin,
         tells_begin: Cell::new(args.offset.is_none()),
+        accepts_gaps: args.accept_gaps,
         ends,
         timeout: args.timeout,
         renderer: Renderer::new(args, output.is_terminal()),
@@ -108,6 +110,7 @@ struct Reader<'a> {
     begin: Position,
     /// The start position is a default, so it is reported.
     tells_begin: Cell<bool>,
+    accepts_gaps: bool,
     /// End offsets at the start of the command, if reading stops there.
     ends: Option<BTreeMap<i32, i64>>,
     /// Reading stops when no record has arrived for this time.
@@ -164,11 +167,14 @@ impl Reader<'_> {
         let mut gaps = Gaps::default();
         let known = self.look_up(partitions, &mut gaps).await?;
         if !gaps.is_empty() {
-            output::warn(format_args!(
-                "reading without {}; retrying in {} s",
-                gaps.names(),
-                GAPS_EVERY.as_secs()
-            ));
+            output::warn(
+                Harmless::Retried,
+                format_args!(
+                    "reading without {}; retrying in {} s",
+                    gaps.names(),
+                    GAPS_EVERY.as_secs()
+                ),
+            );
         }
         self.report_begin(&known);
         let mut in_pipe = self.output.last_marks();
@@ -246,9 +252,12 @@ impl Reader<'_> {
             return bounds.start;
         }
         if let Some(asked) = self.begin.outside(begin) {
-            output::warn(format_args!(
-                "partition {partition} has {bounds}, not {asked}: reading from {begin}"
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "partition {partition} has {bounds}, not {asked}: reading from {begin}"
+                ),
+            );
         }
         begin
     }
@@ -260,13 +269,14 @@ impl Reader<'_> {
         committed: Checkpoint,
         bounds: Bounds,
         begin: i64,
-    ) -> Result<Checkpoint, ClientError> {
+    ) -> Result<Checkpoint, Failure> {
         let offset = committed.offset;
         if offset < bounds.start {
-            output::warn(format_args!(
-                "the group stopped at offset {offset} of partition {partition}, which is deleted: reading from {}",
+            let what = format_args!(
+                "the group stopped at offset {offset} of partition {partition}, whose records before offset {} are deleted",
                 bounds.start
-            ));
+            );
+            output::resolve(Doubt::new(what, Consent::AcceptGaps), self.accepts_gaps)?;
             return Ok(Checkpoint::without_epoch(bounds.start));
         }
         if offset <= bounds.end {
@@ -281,10 +291,19 @@ impl Reader<'_> {
             }
             None => None,
         };
-        let from = loss.filter(|loss| *loss < offset).unwrap_or(begin);
-        output::warn(format_args!(
-            "the group stopped at offset {offset} of partition {partition}, which has {bounds}: reading from {from}"
-        ));
+        // Otherwise any of the records may be new to the group.
+        let unknown = if self.begin == Position::End {
+            bounds.start
+        } else {
+            begin
+        };
+        let from = loss.filter(|loss| *loss < offset).unwrap_or(unknown);
+        output::warn(
+            Harmless::Cautious,
+            format_args!(
+                "the group stopped at offset {offset} of partition {partition}, which has {bounds}: reading from {from}"
+            ),
+        );
         Ok(Checkpoint::without_epoch(from))
     }
 
@@ -467,12 +486,15 @@ impl Reader<'_> {
                             from.map_or_else(|| String::from("-"), |at| at.offset.to_string());
                         format!("{partition} from offset {from}")
                     });
-                    output::warn(format_args!(
-                        "group `{}` rebalanced before the last commit: records of these partitions may be read again: \
+                    output::warn(
+                        Harmless::Cautious,
+                        format_args!(
+                            "group `{}` rebalanced before the last commit: records of these partitions may be read again: \
                          {}",
-                        self.group,
-                        places.collect::<Vec<_>>().join(", ")
-                    ));
+                            self.group,
+                            places.collect::<Vec<_>>().join(", ")
+                        ),
+                    );
                 }
                 Ok(())
             }

@@ -5,7 +5,7 @@
 use laminarmq_client::{Assignment, Client, Consumer};
 use laminarmq_kafka::batch::Record;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use laminarmq_text::print::filter::Filter;
 use laminarmq_text::print::key_index::{KeyIndex, Scan};
 
@@ -63,11 +63,17 @@ impl LastPerKey<'_> {
         self.read(self.assignments, add).await?;
         if scan.keyless > 0 {
             let records = human::plural(scan.keyless, "record");
-            output::warn(format_args!("skipped {records} without a key"));
+            output::warn(
+                Harmless::Found,
+                format_args!("skipped {records} without a key"),
+            );
         }
         let mut index = scan.finish();
         if index.spans_partitions() {
-            output::warn("some keys are in several partitions; the latest timestamp counts");
+            output::warn(
+                Harmless::Found,
+                "some keys are in several partitions; the latest timestamp counts",
+            );
         }
         let mut removing = self.assignments.to_vec();
         removing.retain(|it| index.removing.contains(&it.partition));

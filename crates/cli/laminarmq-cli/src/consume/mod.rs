@@ -5,6 +5,7 @@ pub(super) mod export;
 mod export_file;
 mod export_format;
 mod export_line;
+mod export_parts;
 mod following;
 mod group;
 mod group_output;
@@ -19,11 +20,12 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_admin::positions;
+use laminarmq_admin::{Consent, Doubt};
 use laminarmq_client::{Assignment, Client, Missing, Topic};
 use laminarmq_query::merge::Order;
 use laminarmq_schema::TopLevelBytes;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use laminarmq_text::print::filter::{Filter, FilterArgs};
 use laminarmq_text::print::format::Format;
 
@@ -93,6 +95,12 @@ pub(super) struct ConsumeArgs {
     /// offsets
     #[arg(short, long, value_name = "GROUP", conflicts_with = "partition", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group: Option<String>,
+    /// With --group: continue although records were deleted before the group has read them
+    #[arg(long, requires = "group")]
+    accept_gaps: bool,
+    /// Wait for new records although some partitions have no leader; those are not read
+    #[arg(long, conflicts_with = "group")]
+    allow_partial: bool,
     /// Read only these partitions; may be repeated or separated by commas
     #[arg(short, long, alias = "partitions", value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
@@ -192,7 +200,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
     let has_records = assignments.iter().any(|(_, end)| *end > 0);
     let assignments: Vec<Assignment> = assignments.into_iter().map(|(it, _)| it).collect();
     if ordered.is_none() && assignments.iter().any(|it| it.to.is_none()) {
-        announce_waiting(&args, &gaps, has_records, out.is_terminal());
+        announce_waiting(&args, &gaps, has_records, out.is_terminal())?;
     }
     let printing = async {
         if let Some(ordered) = ordered {
@@ -230,18 +238,23 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
 }
 
 /// Without these notes, a script would wait for no apparent reason.
-fn announce_waiting(args: &ConsumeArgs, gaps: &Gaps, has_records: bool, is_terminal: bool) {
+fn announce_waiting(
+    args: &ConsumeArgs,
+    gaps: &Gaps,
+    has_records: bool,
+    is_terminal: bool,
+) -> Result<(), Failure> {
     if !gaps.is_empty() {
-        output::warn(format_args!(
-            "reading without {}; restart when it is back",
-            gaps.names()
-        ));
+        let what = format_args!("the output would lack {}", gaps.names());
+        let doubt = Doubt::new(what, Consent::AllowPartial).remedy("start the nodes that are down");
+        output::resolve(doubt, args.allow_partial)?;
     }
     if has_records && args.offset.is_none() && args.search_flag().is_none() {
         output::note("waiting for new records; Ctrl-C ends; -o start reads the existing ones");
     } else if is_terminal {
         output::note("waiting for new records; Ctrl-C ends");
     }
+    Ok(())
 }
 
 /// Determines the start and stop offset of each partition, and its end.
@@ -258,10 +271,13 @@ async fn assign(
     let assignments = known.into_iter().map(|(partition, (bounds, found))| {
         let span = args.offset().resolve(bounds, &found, args.stops_at_end());
         if let Some(asked) = span.outside {
-            output::warn(format_args!(
-                "partition {partition} has {bounds}, not {asked}: reading from {}",
-                span.from
-            ));
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "partition {partition} has {bounds}, not {asked}: reading from {}",
+                    span.from
+                ),
+            );
         }
         let assignment = Assignment {
             partition,

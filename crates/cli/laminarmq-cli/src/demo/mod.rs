@@ -19,7 +19,7 @@ use clap::Args;
 use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::nodes::Node;
@@ -95,7 +95,7 @@ impl Place {
     /// The arguments that start a node, without the program name.
     fn words(&self, id: u16) -> Vec<String> {
         let dir = self.directory.join(format!("node-{id}"));
-        let mut words = vec!["serve".to_owned()];
+        let mut words = vec!["serve".to_owned(), "--kafka-env=false".to_owned()];
         let [first, second] = match id {
             JOINER => [
                 ("--join", self.kafka(1)),
@@ -126,7 +126,10 @@ struct Temporary<'a>(&'a Path);
 impl Drop for Temporary<'_> {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(self.0) {
-            output::warn(format_args!("cannot delete {}: {error}", self.0.display()));
+            output::warn(
+                Harmless::Advice,
+                format_args!("cannot delete {}: {error}", self.0.display()),
+            );
         }
     }
 }

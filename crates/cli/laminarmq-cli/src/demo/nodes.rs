@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -114,10 +114,10 @@ pub(super) async fn stop(nodes: &mut [Node]) {
     for node in nodes {
         if timeout(STOP_WAIT, node.child.wait()).await.is_err() {
             let seconds = STOP_WAIT.as_secs();
-            output::warn(format_args!(
-                "node {} did not end in {seconds} s: killed",
-                node.id
-            ));
+            output::warn(
+                Harmless::Advice,
+                format_args!("node {} did not end in {seconds} s: killed", node.id),
+            );
             let _ = node.child.kill().await;
         }
     }

@@ -9,12 +9,13 @@ mod translate;
 use std::collections::BTreeMap;
 
 use clap::Args;
+use laminarmq_admin::{Consent, Doubt};
 use laminarmq_client::{
     AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Isolation, Missing,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::json;
 
 use self::search::Position;
@@ -35,8 +36,8 @@ Examples:
 For another cluster, copy the topics first (`laminarmq topic copy`), and stop the consumers. The
 offsets are translated: the group continues with the same record, also where the copy has other
 offsets. If the position is not certain, the group gets an earlier one and a warning says so: it
-never skips an unread record. A group that is further ahead in the other cluster stays there, with a
-warning. Both topics must have the same number of partitions.";
+never skips an unread record. For a group that is further ahead in the other cluster, --rewind or
+--keep-offsets must say where it continues. Both topics must have the same number of partitions.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
@@ -57,6 +58,9 @@ pub(crate) struct CopyArgs {
     /// Also move a group back that is further ahead in the other cluster
     #[arg(long)]
     rewind: bool,
+    /// Leave such a group where it is
+    #[arg(long, conflicts_with = "rewind")]
+    keep_offsets: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -119,6 +123,7 @@ async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure
         moved: Vec::new(),
         missing: Vec::new(),
     };
+    let mut commits = Vec::new();
     for group in &args.names {
         let mut committed = Coordinator::of(&translation.source, group)
             .committed_with_metadata(None)
@@ -140,10 +145,16 @@ async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure
             }
         }
         if !args.confirm.dry_run && !translated.is_empty() {
-            Coordinator::of(&translation.target, group)
-                .commit_with_metadata(&Committer::Outsider, &translated)
-                .await?;
+            commits.push((group, translated));
         }
+    }
+    for moved in translation.moved.iter().filter(|moved| moved.is_kept) {
+        output::resolve(moved.doubt(), args.keep_offsets)?;
+    }
+    for (group, translated) in commits {
+        Coordinator::of(&translation.target, group)
+            .commit_with_metadata(&Committer::Outsider, &translated)
+            .await?;
     }
     report(args, &translation.moved)?;
     if translation.missing.is_empty() {
@@ -189,10 +200,7 @@ impl Translation {
             .await?
             .cleanup()
             .compacts;
-        let copied_ends = copied_ends(&self.target, &copy).await.unwrap_or_else(|error| {
-            output::warn(format_args!("cannot check whether other producers have written to the copy of `{topic}`: {error}"));
-            BTreeMap::new()
-        });
+        let copied_ends = copied_ends(&self.target, &copy).await?;
         for (partition, (from, metadata)) in offsets {
             let pair = Pair {
                 source: &self.source,
@@ -232,6 +240,15 @@ impl Translation {
 }
 
 impl Moved {
+    /// For a group that is further ahead in the target.
+    fn doubt(&self) -> Doubt {
+        let what = format_args!(
+            "`{}` has committed offset {} of partition {} of `{}` in the other cluster, and skips records if that was a trial",
+            self.group, self.to.offset, self.partition, self.topic
+        );
+        Doubt::new(what, Consent::KeepOffsets).remedy("add --rewind to move it back")
+    }
+
     /// Keeps the group before the records of other producers, which may begin at `copied_end`, and from going back from its `present`
     /// offset. It warns of an inexact position.
     fn limit(&mut self, copied_end: Option<i64>, present: Option<i64>) {
@@ -240,21 +257,22 @@ impl Moved {
         let place = format!("partition {} of `{}`", self.partition, self.topic);
         let earliest = copied_end.map_or(found, |end| end.min(found));
         let kept = present.filter(|present| *present > earliest);
-        if let Some(kept) = kept {
-            output::warn(format_args!(
-                "`{group}` stays at offset {kept} of {place}, which it has committed in the other cluster; if it has not read \
-                 the records from {earliest} on, repeat the command with --rewind"
-            ));
-        } else if earliest < found {
-            output::warn(format_args!(
-                "`{group}` will read records of {place} again: other producers have written to the copy at or after offset \
+        if kept.is_none() && earliest < found {
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "`{group}` will read records of {place} again: other producers have written to the copy at or after offset \
                  {earliest}, so it continues there; `laminarmq group seek` to {found} skips their records instead"
-            ));
-        } else if !self.to.is_exact {
-            output::warn(format_args!(
-                "`{group}` may read records of {place} again: its position there is not certain, because records were \
+                ),
+            );
+        } else if kept.is_none() && !self.to.is_exact {
+            output::warn(
+                Harmless::Cautious,
+                format_args!(
+                    "`{group}` may read records of {place} again: its position there is not certain, because records were \
                  deleted or compacted, so it gets the earliest one"
-            ));
+                ),
+            );
         }
         self.to.offset = kept.unwrap_or(earliest);
         self.to.is_exact &= kept.is_none() && earliest == found;

@@ -12,8 +12,8 @@ use std::fmt::Display;
 use clap::Subcommand;
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
 use laminarmq_text::output::shown::{self, Keep};
+use laminarmq_text::output::{self, Harmless};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
@@ -58,7 +58,10 @@ pub(super) async fn run(command: GroupCommand) -> Result<(), Failure> {
 
 /// Writes a warning on one line: the name of a group may contain line ends.
 fn warn(text: impl Display) {
-    output::warn(shown::text(&text.to_string(), Keep::Nothing));
+    output::warn(
+        Harmless::Cautious,
+        shown::text(&text.to_string(), Keep::Nothing),
+    );
 }
 
 /// Warns about `partitions` whose offsets are not set, because `group` has none there.

@@ -5,7 +5,7 @@ use laminarmq_admin::groups::{self, Remark, Reset, ResetError, Target};
 use laminarmq_query::{Lookups, Mistake};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::to_group::{self, OffsetCopy};
@@ -147,9 +147,10 @@ pub(super) fn failure(error: ResetError) -> Failure {
 
 fn mention(group: &str, topic: &str, remark: &Remark) {
     match remark {
-        Remark::Deleted => output::warn(format_args!(
-            "topic `{topic}` does not exist any more: its offsets are kept"
-        )),
+        Remark::Deleted => output::warn(
+            Harmless::Found,
+            format_args!("topic `{topic}` does not exist any more: its offsets are kept"),
+        ),
         // An offset beyond the ends has one of the next two remarks too.
         Remark::Mistaken(_, Mistake::BeyondEnd(..)) => {}
         Remark::ReadAsTime => output::note(format_args!(
@@ -159,12 +160,18 @@ fn mention(group: &str, topic: &str, remark: &Remark) {
             partition,
             bounds,
             asked,
-        } => output::warn(format_args!(
-            "partition {partition} of `{topic}` has {bounds}, not {asked}: using {}",
-            Position::At(*asked).resolve(*bounds, &Lookups::new())
-        )),
+        } => output::warn(
+            Harmless::Found,
+            format_args!(
+                "partition {partition} of `{topic}` has {bounds}, not {asked}: using {}",
+                Position::At(*asked).resolve(*bounds, &Lookups::new())
+            ),
+        ),
         Remark::Mistaken(partition, mistake) => {
-            output::warn(format_args!("partition {partition} of `{topic}` {mistake}"));
+            output::warn(
+                Harmless::Found,
+                format_args!("partition {partition} of `{topic}` {mistake}"),
+            );
         }
         Remark::WithoutOffset(partitions) => super::warn_without_offset(group, topic, partitions),
     }

@@ -131,14 +131,14 @@ pub(super) async fn follow(mirror: &Mirror, known: &mut Known) -> Result<Vec<Rem
     failure.map_or(Ok(remarks), Err)
 }
 
-/// Names the idle groups of the target that have offsets for which the source has none.
+/// The offsets of idle groups in the target for which the source has none, by group.
 pub(super) async fn own_offsets(
     target: &Client,
     selected: &Selection,
     is_mirrored: impl Fn(&str) -> bool,
     is_in_source: impl Fn(&str, &str, i32) -> bool,
-) -> Result<Option<String>, Hold> {
-    let mut names = Vec::new();
+) -> Result<BTreeMap<String, AnnotatedOffsets>, Hold> {
+    let mut found = BTreeMap::new();
     for (name, group) in list(target).await? {
         if group.protocol_type == SHARE
             || Usage::of(Some(&group)) == Usage::HasMembers
@@ -146,19 +146,18 @@ pub(super) async fn own_offsets(
         {
             continue;
         }
-        let present = Coordinator::shared(target, &name, CLIENT_ID)
+        let mut own = Coordinator::shared(target, &name, CLIENT_ID)
             .committed_with_metadata(None)
             .await?;
-        let mut mirrored = present.iter().filter(|(topic, _)| is_mirrored(topic));
-        if mirrored.any(|(topic, offsets)| {
-            offsets
-                .keys()
-                .any(|partition| !is_in_source(&name, topic, *partition))
-        }) {
-            names.push(name);
+        own.retain(|topic, offsets| {
+            offsets.retain(|partition, _| !is_in_source(&name, topic, *partition));
+            is_mirrored(topic) && !offsets.is_empty()
+        });
+        if !own.is_empty() {
+            found.insert(name, own);
         }
     }
-    Ok(about_own_offsets(&names))
+    Ok(found)
 }
 
 /// Nothing shows whether they are of a consumer of the target, or were deleted in the source while no mirror ran.

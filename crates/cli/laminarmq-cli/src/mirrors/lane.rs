@@ -10,7 +10,7 @@ use laminarmq_client::{Evidence, clock};
 use laminarmq_control::mirrors::{
     AWAITS_TIER, Direction, ITEMS_MAX, PartitionId, PartitionState, Step,
 };
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use super::bookmark::{Bookmark, History};
 use super::context::Mirror;
@@ -150,10 +150,13 @@ impl Lane {
             other => other,
         }?;
         if partition.check_start(&position, source_start)? {
-            output::warn(format_args!(
-                "{partition} continues at offset {source_start}; the source has deleted the records from {} up to there",
-                position.end
-            ));
+            output::warn(
+                Harmless::Decided,
+                format_args!(
+                    "{partition} continues at offset {source_start}; the source has deleted the records from {} up to there",
+                    position.end
+                ),
+            );
         }
         let mut progress = partition.progress.borrow_mut();
         // Another runner may win every step. Its progress counts too.

@@ -10,7 +10,7 @@ use laminarmq_client::clock;
 use laminarmq_control::mirrors::{
     ITEMS_MAX, MirrorRequest, REMARKS_MAX, Remark, RunReport, SILENCE_MAX, TopicReport,
 };
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use tokio::time::timeout;
 
 use super::context::{Followed, Mirror};
@@ -34,7 +34,7 @@ pub(super) async fn run(mirror: &Mirror, lag_max: Duration) {
         let remarks: BTreeSet<_> = all_remarks(&report).cloned().collect();
         for remark in remarks.difference(&printed) {
             if remark.is_problem() {
-                output::warn(&remark.text);
+                output::warn(Harmless::Retried, &remark.text);
             } else {
                 output::note(&remark.text);
             }

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use clap::Args;
+use laminarmq_admin::{Consent, Doubt};
 use laminarmq_client::{Client, ClientError, Missing, clock};
 use laminarmq_control::mirrors::{Remark, SCHEMAS_TOPIC};
 use laminarmq_schema::limits::RECOVERED_IDS;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
 
 use super::hold::Hold;
 use crate::BrokerArgs;
@@ -18,6 +18,7 @@ use crate::registry::{
     Registry, RegistryArgs, RegistryError, TargetRegistryArgs, or_empty, segment,
 };
 use crate::schema::copy::{self, Mirrored, Scope};
+use crate::transfer::schemas::{has_other_registry, may_have_own_schemas};
 
 const IMPORT: &str = "IMPORT";
 /// Of the ids that no subject has, this many are looked up. A restore skips far more.
@@ -47,12 +48,7 @@ impl SchemaArgs {
             return Ok(None);
         }
         if self.source.url().is_none() && source.feature_levels().await?.is_none() {
-            if source.topic("_schemas", Missing::Refuse).await.is_ok() {
-                output::warn(
-                    "the source seems to have a schema registry; to mirror its schemas, add --registry URL",
-                );
-            }
-            return Ok(None);
+            return check_without_registry(source, target).await.map(|()| None);
         }
         let with_hint = |failure: Failure| failure.also(WITHOUT_SCHEMAS);
         let source = self.source.connect(brokers).await.map_err(with_hint)?;
@@ -87,6 +83,21 @@ impl SchemaArgs {
             })?;
         Ok((copy::mode(&registry)? == IMPORT).then_some(registry))
     }
+}
+
+/// Fails if the records of a Kafka may name schemas that the target lacks, or has under the same ids as others.
+async fn check_without_registry(source: &Client, target: &Client) -> Result<(), Failure> {
+    let what = if has_other_registry(source).await {
+        "the source has a schema registry, without whose schemas its records cannot be read"
+    } else if may_have_own_schemas(target).await? {
+        "the destination has schemas, with which records that name one of the source would be misread"
+    } else {
+        return Ok(());
+    };
+    let doubt = Doubt::new(what, Consent::NoSchemas);
+    Err(doubt
+        .remedy("name the registry of the source with --registry URL")
+        .into())
 }
 
 /// Their requests block, so they run on other threads.

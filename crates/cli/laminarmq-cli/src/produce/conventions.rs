@@ -1,8 +1,6 @@
 //! The points in which producers differ: the partition of a key, and lines that are empty or have no key.
 
 use clap::Args;
-use laminarmq_client::Client;
-use laminarmq_control::queues::partitioner_in;
 use laminarmq_kafka::partitioner::Partitioner;
 
 /// The flags with which `produce` writes the same records as another producer.
@@ -33,18 +31,8 @@ impl Conventions {
         self.partitioner = self.partitioner.or(partitioner);
     }
 
-    /// The same for a topic that may be a queue, if the user may read its configs.
-    pub(super) async fn follow_configs(&mut self, client: &Client, topic: &str) {
-        let settings = client
-            .topic_settings(topic)
-            .await
-            .ok()
-            .flatten()
-            .unwrap_or_default();
-        let configs = settings
-            .into_iter()
-            .filter_map(|setting| Some((setting.name, setting.value?)));
-        self.follow(partitioner_in(&configs.collect()));
+    pub(super) fn has_partitioner(self) -> bool {
+        self.partitioner.is_some()
     }
 
     /// The partition of `key`, out of `count`. `None`: the producer selects it.

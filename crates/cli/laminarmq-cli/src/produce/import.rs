@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, partition_of_key};
+use laminarmq_admin::{Consent, Doubt};
+use laminarmq_client::{Client, Stopped, Summary, partition_of_key};
+use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::{Parsed, Parser};
 use laminarmq_input::splitter::Line;
@@ -21,10 +23,11 @@ use super::partitions;
 use super::reading::JsonInputArgs;
 use crate::age_limit::AgeLimit;
 use crate::interrupt::Interrupt;
+use crate::registry::RegistryArgs;
 use crate::topic_config::{TopicConfig, visible_configs};
-use crate::transfer::finished_jobs::{self, ALL_JOBS};
+use crate::transfer::schemas::{self, Locator, TargetSchemas};
 use crate::transfer::{
-    Item, Now, Origin, Reading, Route, Source, Transfer, codec_field, find_or_create,
+    Item, Now, Origin, PartArgs, Reading, Route, Source, Target, Transfer, codec_field,
 };
 use crate::{BrokerArgs, JsonArgs};
 
@@ -39,6 +42,9 @@ values, headers and timestamps are kept, and partitions where the topic has them
 created like the exported one. Configs of the topic that would reject or change an exported record
 are suspended until the end. Old records do not expire in a new topic until
 `laminarmq backup resume-expiry`; an existing one rejects records that are older than its retention.
+
+The topic gets the schemas of the export, with the same ids, and a queue its settings and its paused
+schedules. The command fails if it cannot get one of these parts, until --without leaves it out.
 
 After Ctrl-C or any failure, run the same command again to continue: each record is written exactly
 once. The positions are stored in the cluster, as the offsets of a group, until the import is
@@ -57,11 +63,15 @@ pub(crate) struct ImportArgs {
     #[arg(long)]
     all_jobs: bool,
     #[command(flatten)]
+    parts: PartArgs,
+    #[command(flatten)]
     reading: JsonInputArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(crate) json: JsonArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
 }
 
 /// The reason why an import ended.
@@ -73,6 +83,8 @@ enum End {
     Broken,
     /// The input cannot be read, or this line is no record.
     Unreadable(Failure),
+    /// The next record would be misread in the topic.
+    Doubtful(Failure),
 }
 
 pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
@@ -91,7 +103,21 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let sample = line.map_or(Ok(None), |line| parser.parse(line));
     sample.map_err(|why| unreadable(&name, 1, &why))?;
 
-    let (mut transfer, partitions) = open(args, file, &input, line, &mut interrupt).await?;
+    let client = args.brokers.connect().await?;
+    let config = line.and_then(TopicConfig::from_line);
+    let target = Target::find(&client, &args.topic, &args.parts).await?;
+    if let Some(config) = &config {
+        check_target(args, &target, config).await?;
+    }
+    let schemas = carry_schemas(args, &client, line, config.as_ref()).await?;
+    let opening = open(
+        args,
+        (&client, target),
+        (file, &input),
+        (line, config.as_ref()),
+        &mut interrupt,
+    );
+    let (mut transfer, partitions) = Box::pin(opening).await?;
     let earlier = transfer.rewind();
     if earlier > 0 {
         let earlier = human::plural(earlier, "record");
@@ -106,6 +132,7 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         parser,
         partitions,
         transfer,
+        schemas,
         codec: Compression::None,
         records: 0,
     };
@@ -116,7 +143,9 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let outcome = import.transfer.finish(is_complete).await;
     progress.finish();
     let is_complete = is_complete && outcome.is_clean();
-    report(args, &outcome.summary, is_complete)?;
+    let of_queue = copy_schedules(args, &client, config.filter(|_| is_complete)).await;
+    report(args, &outcome.summary, is_complete && of_queue.is_ok())?;
+    of_queue?;
     match outcome
         .failure
         .or_else(|| failure(end, &outcome.summary, &name))
@@ -127,6 +156,20 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         }
         failure => failure.map_or(Ok(()), Err),
     }
+}
+
+async fn copy_schedules(
+    args: &ImportArgs,
+    client: &Client,
+    config: Option<TopicConfig>,
+) -> Result<(), Failure> {
+    let Some(queue) = config.and_then(|config| config.queue) else {
+        return Ok(());
+    };
+    let copied = queue.copy_schedules(client, &args.topic, &args.parts).await;
+    copied
+        .map(drop)
+        .map_err(|failure| failure.also("all jobs are imported"))
 }
 
 fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
@@ -142,30 +185,50 @@ fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
         .hint("run `laminarmq topic export` again to complete it, or rename it to import a part"))
 }
 
+/// Fails if the topic cannot get all that the first line describes.
+async fn check_target(
+    args: &ImportArgs,
+    target: &Target<'_>,
+    config: &TopicConfig,
+) -> Result<(), Failure> {
+    if config.has_finished_jobs && target.takes_jobs && !args.all_jobs {
+        let what =
+            "the export may have jobs that its queue had finished, which workers would run again";
+        let doubt = Doubt::new(what, Consent::AllJobs);
+        return Err(doubt
+            .remedy("use `laminarmq topic copy`, which leaves them out")
+            .into());
+    }
+    target.check(config).await
+}
+
+/// Carries the schemas of the `first` line. Returns what carries those of later lines.
+async fn carry_schemas<'a>(
+    args: &'a ImportArgs,
+    client: &'a Client,
+    first: Option<&[u8]>,
+    config: Option<&TopicConfig>,
+) -> Result<Option<TargetSchemas<'a>>, Failure> {
+    if !first.is_some_and(is_from_a_topic) || !args.parts.has(TopicPart::Schemas) {
+        return Ok(None);
+    }
+    let own = config.and_then(|config| config.schemas.as_deref());
+    let locator = Locator::Own(&args.registry, &args.brokers);
+    let mut schemas = TargetSchemas::new(client, locator, &args.topic, own.is_none());
+    schemas.carry(own.unwrap_or_default()).await?;
+    Ok(Some(schemas))
+}
+
 /// Starts or continues the transfer of a file with this `first` line. Also returns the number of partitions.
 async fn open(
     args: &ImportArgs,
-    file: Option<&Path>,
-    input: &Input,
-    first: Option<&[u8]>,
+    (client, target): (&Client, Target<'_>),
+    (file, input): (Option<&Path>, &Input),
+    (first, config): (Option<&[u8]>, Option<&TopicConfig>),
     interrupt: &mut Interrupt,
 ) -> Result<(Transfer, usize), Failure> {
-    let client = args.brokers.connect().await?;
-    let config = first.and_then(TopicConfig::from_line);
-    if !args.all_jobs
-        && config
-            .as_ref()
-            .is_some_and(|config| config.has_finished_jobs)
-        && finished_jobs::takes_jobs(&client, &args.topic).await?
-    {
-        let what = "the export may have jobs that its queue had finished";
-        return Err(Failure::failed(what).hint(format_args!(
-            "`laminarmq topic copy` leaves them out; {ALL_JOBS}"
-        )));
-    }
-    let found = client.topic(&args.topic, Missing::Refuse).await;
-    let is_new = matches!(found, Err(ClientError::NoSuchTopic(_)));
-    let (mut topic, suspension) = find_or_create(&client, &args.topic, config.as_ref()).await?;
+    let is_new = !target.exists();
+    let (mut topic, suspension) = target.provide(config).await?;
     // The output of `consume --json` does not say how many partitions its topic has.
     if let Some(file) = file.filter(|_| is_new && config.is_none() && input.length().is_some()) {
         let mut count = 0;
@@ -179,18 +242,18 @@ async fn open(
         });
         counting.await?;
         if count > topic.partitions.len() && count <= partitions::CREATED_MAX {
-            topic = partitions::grow(&client, &args.topic, count).await?;
+            topic = partitions::grow(client, &args.topic, count).await?;
         }
     }
     // A pipe can be read only once, so its import stops at the first record that is too old.
     if let Some(file) = file.filter(|_| input.length().is_some()) {
         tokio::select! {
             () = interrupt.wait() => return Err(Failure::failed("interrupted")),
-            checked = check_ages(args, &client, file) => checked?,
+            checked = check_ages(args, client, file) => checked?,
         }
     }
     let route = Route {
-        client: &client,
+        client,
         topic: &topic,
         suspension,
         source: Source {
@@ -199,18 +262,21 @@ async fn open(
             starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
             reading: Reading::File,
         },
-        origin: if first.is_some_and(has_offset) {
-            Origin::Topic(config.as_ref())
+        origin: if first.is_some_and(is_from_a_topic) {
+            Origin::Topic
         } else {
             Origin::Other
         },
         append: args.append,
     };
-    Ok((Transfer::open(route).await?, topic.partitions.len()))
+    Ok((
+        Transfer::open(route, |_| Ok(())).await?,
+        topic.partitions.len(),
+    ))
 }
 
-/// Whether a line is a record that was read from a topic.
-fn has_offset(line: &[u8]) -> bool {
+/// Whether the record of a line was read from a topic.
+fn is_from_a_topic(line: &[u8]) -> bool {
     #[derive(Deserialize)]
     struct Fields {
         offset: Option<i64>,
@@ -225,6 +291,8 @@ struct Import<'a> {
     /// Number of partitions of the topic.
     partitions: usize,
     transfer: Transfer,
+    /// `None`: the records are not from a topic, or schemas are left out.
+    schemas: Option<TargetSchemas<'a>>,
     /// The codec that a line named last.
     codec: Compression,
     /// Number of records that were read.
@@ -280,6 +348,15 @@ impl Import<'_> {
                 value: parsed.value.as_deref(),
                 headers: &headers,
             };
+            if let Some(target) = &mut self.schemas {
+                let needed = schemas::of_line(line);
+                if !needed.is_empty() || target.must_check(&record) {
+                    // Boxed, so that the future of all other records stays small.
+                    Box::pin(target.provide(&needed, &record))
+                        .await
+                        .map_err(End::Doubtful)?;
+                }
+            }
             self.codec = codec_field::of_line(line).unwrap_or(self.codec);
             let item = Item {
                 record,
@@ -401,6 +478,7 @@ fn failure(end: End, summary: &Summary, name: &str) -> Option<Failure> {
         (None, End::Unreadable(failure)) => {
             Some(failure.also("it continues after the last written record"))
         }
+        (None, End::Doubtful(failure)) => Some(failure),
         (None, End::Interrupted) => {
             Some(Failure::failed("interrupted: the import is incomplete").hint(AGAIN))
         }

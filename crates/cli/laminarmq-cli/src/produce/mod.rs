@@ -9,6 +9,7 @@ mod destination;
 pub(super) mod import;
 #[cfg(test)]
 mod input_tests;
+mod key_places;
 mod outcome;
 mod partitions;
 mod reading;
@@ -19,9 +20,12 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use self::key_places::KeyPlaces;
 pub(crate) use self::outcome::warn_of_removed_originals;
+use crate::topic_config::{Cleanup, visible_configs};
 use clap::{Args, ValueEnum};
 use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic};
+use laminarmq_control::queues::partitioner_in;
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::Form;
 use laminarmq_kafka::batch::Compression;
@@ -359,8 +363,21 @@ async fn open_writer<'a>(
     let (partitions, topic) = Partitions::find(client, &args.topic, missing).await?;
     let partition = args.partition(&topic)?;
     let mut conventions = args.conventions;
+    let mut key_places = None;
     if matches!(args.destination, Destination::Topic) {
-        conventions.follow_configs(client, &args.topic).await;
+        // The topic may be a queue, and the user may lack the right to read its configs.
+        let configs = visible_configs(client, &args.topic)
+            .await
+            .unwrap_or_default();
+        conventions.follow(partitioner_in(&configs));
+        let may_compact = Cleanup::of(&configs).compacts || (configs.is_empty() && args.tombstone);
+        key_places = (may_compact && !conventions.has_partitioner()).then(|| {
+            KeyPlaces::new(
+                client,
+                &args.topic,
+                reading.fixed_key.as_deref().map(<[u8]>::to_vec),
+            )
+        });
     }
     let options = ProducerOptions {
         acks: args.acks,
@@ -390,6 +407,8 @@ async fn open_writer<'a>(
         conventions,
         client: client.clone(),
         age_limit: None,
+        key_places,
+        has_values: false,
     })
 }
 

@@ -3,7 +3,7 @@
 use laminarmq_client::{Acks, ClientError, Duplicates, Refused, Summary, Written};
 use laminarmq_query::quoting::{shell_flag, shell_operand};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::{IdSource, OnError, ProduceArgs};
@@ -187,7 +187,7 @@ pub(crate) fn warn_of_removed_originals(args: &ProduceArgs, duplicates: Duplicat
             ),
             _ => format!("to free an id, add it to `{cancel} --id`"),
         };
-        output::warn(format_args!("{what}; {remedy}"));
+        output::warn(Harmless::Decided, format_args!("{what}; {remedy}"));
     }
 }
 

@@ -4,15 +4,16 @@ use super::conventions::Conventions;
 use std::time::Instant;
 
 use laminarmq_client::clock;
-use laminarmq_client::{Client, ClientError, Producer, Stopped};
+use laminarmq_client::{Client, ClientError, Producer, Stopped, partition_of_key};
 use laminarmq_control::queues::{DUE_HEADER, ID_HEADER};
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::Parsed;
 use laminarmq_kafka::batch::NewRecord;
+use laminarmq_text::failure::Failure;
 use laminarmq_text::input::Input;
-use laminarmq_text::output;
 use tokio::time::timeout;
 
+use super::key_places::KeyPlaces;
 use super::outcome::End;
 use super::partitions::Partitions;
 use super::reading::Reading;
@@ -36,6 +37,10 @@ pub(super) struct Writer<'a> {
     pub(super) client: Client,
     /// Read at the first record that has its own timestamp.
     pub(super) age_limit: Option<AgeLimit>,
+    /// Set if a tombstone must go to the partitions that have its key.
+    pub(super) key_places: Option<KeyPlaces>,
+    /// Whether the producer has got a record that is no tombstone.
+    pub(super) has_values: bool,
 }
 
 impl Writer<'_> {
@@ -105,9 +110,10 @@ impl Writer<'_> {
                 .await;
         }
         if self.args.tombstone || (self.args.null_empty && self.reading.fixed_key.is_some()) {
-            output::warn(
-                "the input is empty, so no tombstone is written: `-k KEY --tombstone` without a file writes one",
-            );
+            let failure = Failure::failed("the input is empty, so no tombstone is written");
+            return Err(End::Unreadable(
+                failure.hint("`-k KEY --tombstone` without a file writes one"),
+            ));
         }
         Ok(())
     }
@@ -189,6 +195,19 @@ impl Writer<'_> {
             value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
             headers,
         };
+        let count = self.producer.partitions();
+        if let (None, Some(key), None) = (partition, record.key, record.value)
+            && let Some(places) = self.key_places.as_mut().filter(|_| count > 1)
+        {
+            // Boxed, so that the future of all other records stays small.
+            let found = Box::pin(partitions_of_tombstone(places, key, count, self.has_values));
+            for partition in found.await.map_err(End::Unreadable)? {
+                let pushed = self.producer.push(&record, Some(partition), number, now);
+                pushed.await.map_err(|Stopped| End::Broken)?;
+            }
+            return Ok(());
+        }
+        self.has_values |= record.value.is_some();
         let partition = partition.or_else(|| {
             self.conventions
                 .partition(record.key, self.producer.partitions())
@@ -196,4 +215,24 @@ impl Writer<'_> {
         let pushed = self.producer.push(&record, partition, number, now);
         pushed.await.map_err(|Stopped| End::Broken)
     }
+}
+
+/// With `has_values`, the producer may still be sending a value of the key, to the partition of its own hash.
+async fn partitions_of_tombstone(
+    places: &mut KeyPlaces,
+    key: &[u8],
+    count: usize,
+    has_values: bool,
+) -> Result<Vec<usize>, Failure> {
+    let mut partitions = places.find(key, count).await.map_err(|error| {
+        Failure::failed(format_args!(
+            "cannot find the partitions that have the key of a tombstone: {error}"
+        ))
+        .hint("name the hash of the topic's producers with --partitioner, or the partition with -p")
+    })?;
+    let own = partition_of_key(key, count);
+    if partitions.is_empty() || (has_values && !partitions.contains(&own)) {
+        partitions.push(own);
+    }
+    Ok(partitions)
 }

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use laminarmq_client::BrokerAddress;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::{Value, json};
 
 pub(super) use self::profiles::Profiles;
@@ -197,9 +197,12 @@ fn save_login(
     if login.is_empty() && addresses.iter().all(|it| known.contains(it)) {
         profiles.replace_login(name, previous);
     } else if login.is_empty() {
-        output::warn(format_args!(
-            "the login of profile `{name}` was for its previous brokers, and is removed; repeat its flags to keep it"
-        ));
+        output::warn(
+            Harmless::Advice,
+            format_args!(
+                "the login of profile `{name}` was for its previous brokers, and is removed; repeat its flags to keep it"
+            ),
+        );
     } else if !args.replace {
         let what = format_args!("profile `{name}` already exists, with another login");
         return Err(Failure::failed(what).hint("replace it with --replace, or choose another name"));
@@ -244,7 +247,8 @@ fn delete(args: &DeleteArgs) -> Result<(), Failure> {
 
 fn list(format: JsonArgs) -> Result<(), Failure> {
     let profiles = Profiles::load()?;
-    let warn = |failure: Failure| drop(failure.tell(|what, _| output::warn(what)));
+    let warn =
+        |failure: Failure| drop(failure.tell(|what, _| output::warn(Harmless::Advice, what)));
     let login = |name| saved_login::describe(&profiles.login(name).map_err(warn).ok()?);
     let logins: Vec<_> = profiles.names().map(login).collect();
     let has_logins = logins.iter().any(Option::is_some);
@@ -272,7 +276,10 @@ fn list(format: JsonArgs) -> Result<(), Failure> {
     }
     match profiles.current() {
         Some(name) if profiles.contains(name) => warn_if_overridden(),
-        Some(name) => output::warn(format_args!("the current profile `{name}` does not exist")),
+        Some(name) => output::warn(
+            Harmless::Advice,
+            format_args!("the current profile `{name}` does not exist"),
+        ),
         None => {}
     }
     let mut out = Out::stdout();
@@ -295,9 +302,12 @@ fn no_current_profile() -> String {
 
 fn warn_if_overridden() {
     if let Some(variable) = brokers::overriding_variable() {
-        output::warn(format_args!(
-            "{variable} is set and takes precedence over the current profile; remove it with `unset {variable}`"
-        ));
+        output::warn(
+            Harmless::Advice,
+            format_args!(
+                "{variable} is set and takes precedence over the current profile; remove it with `unset {variable}`"
+            ),
+        );
     }
 }
 

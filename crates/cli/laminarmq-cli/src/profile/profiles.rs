@@ -19,7 +19,7 @@ use std::path::Path;
 use laminarmq_client::BrokerAddress;
 use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use serde::Deserialize;
 use toml::{Spanned, Table, Value};
 
@@ -91,10 +91,13 @@ impl Profiles {
             // Formatting keeps the `#` of strings, and drops those of comments.
             if text.matches('#').count() > before.matches('#').count() {
                 let backup = writer.back_up(&text)?;
-                output::warn(format_args!(
-                    "comments are not kept; the previous file is {}",
-                    backup.display()
-                ));
+                output::warn(
+                    Harmless::Advice,
+                    format_args!(
+                        "comments are not kept; the previous file is {}",
+                        backup.display()
+                    ),
+                );
             }
             writer.write(&after)?;
         }

@@ -11,7 +11,7 @@ use std::sync::Once;
 
 use laminarmq_text::encoding;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 /// Maximum size of the file: thousands of profiles.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -52,9 +52,10 @@ pub(super) fn warn_if_readable(path: &Path) {
     if fs::metadata(path).is_ok_and(|it| it.permissions().mode() & 0o044 != 0) {
         let path = path.display();
         WARNING.call_once(|| {
-            output::warn(format_args!(
-                "other users can read the passwords in {path}; run `chmod 600` on it"
-            ));
+            output::warn(
+                Harmless::Advice,
+                format_args!("other users can read the passwords in {path}; run `chmod 600` on it"),
+            );
         });
     }
 }

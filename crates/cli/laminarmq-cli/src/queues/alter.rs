@@ -8,9 +8,11 @@ use laminarmq_control::losses::ConfigTarget;
 use laminarmq_control::queues::{QueueAction, QueueOptions};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
+use laminarmq_text::output::table::{Align, Table};
 use serde_json::json;
 
 use super::client::millis;
+use super::describe::policy_lines;
 use super::options::OptionArgs;
 use super::target::{Queue, Target};
 use crate::confirm::{ConfirmArgs, Decision};
@@ -24,7 +26,7 @@ Examples:
 
 What no flag names stays as it is. Waits and leases that have begun keep their ends.
 If --max-bytes would delete records of finished jobs, it says how many, and asks; without a terminal
-it proceeds.
+it needs --yes.
 `laminarmq topic alter-config NAME -c retention.bytes=-1` removes the limit of --max-bytes.";
 
 pub(super) const PAUSE_EXAMPLES: &str = "\
@@ -71,21 +73,48 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
     let queue = args.target.connect().await?;
     let warnings = loss_warnings(&queue, &options).await;
     let question = "Change the queue, and delete these records of finished jobs?";
-    let decision = args.confirm.warn_and_ask(&warnings, question);
+    let decision = args.confirm.require_consent(&warnings, question);
     let mut out = Out::stdout();
     match decision {
         Decision::Apply => return change(&queue, &args.target, options, "altered").await,
         Decision::Declined => {}
-        Decision::DryRun => {
-            queue.describe().await?;
-            if args.target.json.json {
-                out.json(&json!({ "queue": queue.name, "altered": false }))?;
-            } else {
-                out.line(format_args!("would alter queue `{}`", queue.name))?;
-            }
-        }
+        Decision::DryRun => print_changes(&queue, &args.target, &options, &mut out).await?,
     }
     decision.finish("delete these records", &mut out)
+}
+
+async fn print_changes(
+    queue: &Queue,
+    target: &Target,
+    options: &QueueOptions,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let before = queue.describe().await?.policy;
+    let lines = policy_lines(&before)
+        .into_iter()
+        .zip(policy_lines(&before.with(options)));
+    let changes = Vec::from_iter(lines.filter(|(old, new)| old != new));
+    let name = &queue.name;
+    if target.json.json {
+        let changes = (changes.iter()).map(
+            |((setting, old), (_, new))| json!({ "setting": setting, "old": old, "new": new }),
+        );
+        return out
+            .json(&json!({ "queue": name, "altered": false, "changes": Vec::from_iter(changes) }));
+    }
+    if changes.is_empty() {
+        return out.line(format_args!("queue `{name}` has these settings already"));
+    }
+    out.line(format_args!("would alter queue `{name}`"))?;
+    let mut table = Table::new(&[
+        ("SETTING", Align::Left),
+        ("OLD", Align::Left),
+        ("NEW", Align::Left),
+    ]);
+    for ((setting, old), (_, new)) in changes {
+        table.row(vec![setting.to_owned(), old, new]);
+    }
+    out.table(&table)
 }
 
 /// The limit of a queue is also the retention of its topic.
@@ -98,7 +127,7 @@ async fn loss_warnings(queue: &Queue, options: &QueueOptions) -> Vec<String> {
         value: bytes.to_string(),
     }];
     let target = ConfigTarget::Topic(queue.name.clone());
-    losses::describe(&losses::of_change(&queue.client.cluster, target, &changes).await)
+    losses::describe_plan(&losses::plan_change(&queue.client.cluster, target, &changes).await)
 }
 
 pub(super) async fn pause(args: &PauseArgs) -> Result<(), Failure> {

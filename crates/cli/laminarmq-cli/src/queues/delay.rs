@@ -5,7 +5,7 @@ use std::time::Duration;
 use laminarmq_client::clock;
 use laminarmq_control::queues::QueueAction;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use super::limits::RESPONSE_WAIT_MAX;
 use super::target::Queue;
@@ -26,9 +26,12 @@ pub(super) async fn clock_lead_ms(queue: &Queue) -> i64 {
     {
         Ok(broker_ms) => broker_ms.saturating_sub(own_ms),
         Err(error) => {
-            output::warn(format_args!(
-                "cannot read the broker's clock, so the clock of this machine is used: {error}"
-            ));
+            output::warn(
+                Harmless::Advice,
+                format_args!(
+                    "cannot read the broker's clock, so the clock of this machine is used: {error}"
+                ),
+            );
             0
         }
     }
@@ -40,7 +43,10 @@ pub(super) fn check_delay(
     delay_max_ms: Option<u64>,
 ) -> Result<(), Failure> {
     let Ok(delay_ms) = u64::try_from(delay_ms) else {
-        output::warn("the time of --at has passed, so the jobs are ready at once");
+        output::warn(
+            Harmless::Advice,
+            "the time of --at has passed, so the jobs are ready at once",
+        );
         return Ok(());
     };
     match delay_max_ms {

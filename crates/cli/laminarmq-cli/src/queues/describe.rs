@@ -8,7 +8,7 @@ use laminarmq_control::queues::{Counts, Order, PartitionProgress, QueueDescripti
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::client::QueueClient;
@@ -76,7 +76,10 @@ fn report_problems(queues: &[QueueDescription], json: JsonArgs) -> Result<(), Fa
     let mut gaps = Gaps::default();
     for queue in queues {
         for problem in queue.problems.iter().filter(|_| !json.json) {
-            output::warn(format_args!("queue `{}`: {problem}", queue.name));
+            output::warn(
+                Harmless::Found,
+                format_args!("queue `{}`: {problem}", queue.name),
+            );
         }
         if !json.json {
             print_notes(queue);
@@ -179,7 +182,7 @@ fn page(queue: &QueueDescription) -> Page {
     page
 }
 
-fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 14] {
+pub(super) fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 14] {
     let time = |millis| quantity::exact_duration(Duration::from_millis(millis));
     let or_unlimited = |limit: Option<String>| limit.unwrap_or_else(|| String::from("unlimited"));
     let order = match policy.order {

@@ -10,7 +10,7 @@ use laminarmq_control::queues::{
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use super::describe;
@@ -153,9 +153,10 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
     let unfinished = planned.unfinished();
     let dead = planned.dead;
     for source in &planned.queue.sources {
-        output::warn(format_args!(
-            "queue `{source}` needs `{name}` for its dead letters"
-        ));
+        output::warn(
+            Harmless::Decided,
+            format_args!("queue `{source}` needs `{name}` for its dead letters"),
+        );
     }
     let jobs = contents(&planned);
     let schedules = planned.queue.schedules;

@@ -74,7 +74,7 @@ pub(crate) struct SourceArgs {
     from_key: Option<PathBuf>,
 }
 
-/// The registry of the cluster that a mirror fills.
+/// The registry of the cluster that a mirror or a copy fills.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Schema registry")]
 pub(crate) struct TargetRegistryArgs {
@@ -90,6 +90,10 @@ pub(crate) struct TargetRegistryArgs {
 }
 
 impl TargetRegistryArgs {
+    pub(crate) fn has_url(&self) -> bool {
+        self.to_registry.is_some()
+    }
+
     pub(crate) async fn connect(&self, client: &Client) -> Result<Registry, Failure> {
         let login = credentials(
             self.to_registry_user.as_deref(),

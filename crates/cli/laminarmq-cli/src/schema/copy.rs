@@ -8,8 +8,8 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
 use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::output::{self, Harmless};
 use serde_json::{Map, Value, json};
 
 use super::config::path_of;
@@ -93,7 +93,8 @@ struct Ids {
 pub(super) fn run(source: &Registry, target: &Registry) -> Result<Summary, Failure> {
     let subjects = with_retries(|| source.list("subjects?deleted=true"))?;
     if subjects.is_empty() {
-        output::warn("the source lists no subjects; check that its login may read them");
+        let failure = Failure::failed("the source lists no subjects, so nothing is copied");
+        return Err(failure.hint("check that its login may read them"));
     }
     let mode = mode(target)?;
     set_mode(target, "IMPORT")?;
@@ -104,7 +105,7 @@ pub(super) fn run(source: &Registry, target: &Registry) -> Result<Summary, Failu
         set_mode(target, if mode == "IMPORT" { "READWRITE" } else { &mode })
             .map_err(interrupted)?;
     } else {
-        output::warn(STAYS_IN_IMPORT);
+        output::warn(Harmless::Fails, STAYS_IN_IMPORT);
     }
     Ok(copy.summary)
 }
@@ -408,7 +409,7 @@ impl<'a> Copy<'a> {
             (Some(mirrored), Part::Other(_)) => {
                 mirrored.omission.get_or_insert(text);
             }
-            (None, _) => output::warn(text),
+            (None, _) => output::warn(Harmless::Fails, text),
         }
         self.summary.failures += 1;
     }

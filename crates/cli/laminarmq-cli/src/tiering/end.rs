@@ -9,7 +9,7 @@ use laminarmq_client::{Client, ClientError, Missing, Setting, SettingChange, clo
 use laminarmq_control::usage::LogUsage;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use tokio::time::timeout;
 
 use crate::JsonArgs;
@@ -118,9 +118,12 @@ pub(crate) async fn await_deletion(client: &Client, topic: &str) {
     // Kafka has no levels, and reports no tiers.
     let is_kafka = matches!(client.feature_levels().await, Ok(None));
     if !is_kafka && !is_deleted_in_time(client, topic).await {
-        output::warn(format_args!(
-            "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
-        ));
+        output::warn(
+            Harmless::Retried,
+            format_args!(
+                "the remote records of `{topic}` are not deleted yet; see `laminarmq cluster health`, and leave tiering off until they are"
+            ),
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use clap::Args;
 use laminarmq_admin::topics::{Partitions, PartitionsPlan, plan_partitions};
 use laminarmq_client::Client;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use super::{PARTITIONS_MAX, existing};
@@ -114,7 +114,7 @@ async fn warn_if_queue(client: &Client, name: &str) {
         .iter()
         .any(|setting| setting.name == "queue.enable" && setting.value.as_deref() == Some("true"))
     {
-        output::warn(effect_on_queue(name));
+        output::warn(Harmless::Cautious, effect_on_queue(name));
     }
 }
 

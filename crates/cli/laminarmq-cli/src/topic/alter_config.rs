@@ -4,8 +4,8 @@ use clap::Args;
 use laminarmq_client::{Client, Setting, SettingChange};
 use laminarmq_control::losses::{ConfigTarget, LossCause};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
 use super::describe::value_text;
@@ -102,9 +102,6 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             before: find(&before, change),
             after: find(&after, change),
         });
-        for effect in rows.clone().filter_map(|row| row.effect_on_jobs()) {
-            output::warn(format_args!("topic `{topic}`: {effect}"));
-        }
         if args.json.json {
             let settings: Vec<_> = rows.map(|row| row.json(dry_run)).collect();
             out.json(&json!({
@@ -147,7 +144,7 @@ async fn alter(
         .map_err(existing::failure)?;
     let given = changes.len();
     let ends_tiering = end::is_requested(before.as_deref().unwrap_or_default(), changes);
-    confirm_losses(client, topic, changes, args.confirm).await?;
+    confirm_losses(client, topic, &before, changes, args.confirm).await?;
     if ends_tiering {
         end::confirm(client, topic, changes, args.confirm, args.json, out).await?;
     }
@@ -168,25 +165,38 @@ async fn alter(
     Ok((before, after))
 }
 
-/// Fails if the changes would delete records, and the user declines.
+/// Fails if the changes would delete records or endanger jobs, unless the user accepts that.
 async fn confirm_losses(
     client: &Client,
     topic: &str,
+    before: &Settings,
     changes: &[SettingChange],
     confirm: ConfirmArgs,
 ) -> Result<(), Failure> {
     let plan = losses::plan_change(client, ConfigTarget::Topic(topic.to_owned()), changes).await;
-    let mut lost = plan.losses.clone();
+    let mut shown = plan.clone();
     // The end of tiering has a question of its own.
-    lost.retain(|_, loss| !loss.causes.iter().eq(&[LossCause::EndOfTier]));
-    if confirm.warn_and_ask(&losses::describe(&lost), losses::CONFIG_QUESTION) == Decision::Declined
-    {
+    shown
+        .losses
+        .retain(|_, loss| !loss.causes.iter().eq(&[LossCause::EndOfTier]));
+    let mut effects = losses::describe_plan(&shown);
+    let question = if effects.is_empty() {
+        "Change the configs?"
+    } else {
+        losses::CONFIG_QUESTION
+    };
+    let rows = changes.iter().map(|change| Row {
+        change,
+        before: find(before, change),
+        after: None,
+    });
+    let on_jobs = rows.filter_map(|row| row.effect_on_jobs());
+    effects.extend(on_jobs.map(|effect| format!("topic `{topic}`: {effect}")));
+    if confirm.require_consent(&effects, question) == Decision::Declined {
         let what = format_args!("topic `{topic}` was not changed");
-        return Err(
-            Failure::failed(what).hint("to delete these records, repeat the command with --yes")
-        );
+        return Err(Failure::failed(what).hint("to accept that, repeat the command with --yes"));
     }
-    if confirm.asks_of_losses() && !lost.is_empty() {
+    if confirm.asks_of_losses() && !shown.losses.is_empty() {
         losses::check_unchanged(client, &plan).await?;
     }
     Ok(())

@@ -8,14 +8,14 @@ use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::json;
 
 use super::existing;
 use super::freed_space::FreedByTopic;
 use crate::backup::missed_points;
 use crate::confirm::ConfirmArgs;
-use crate::losses::{up_to, warn_of_jobs};
+use crate::losses::{describe_jobs, up_to};
 use crate::pattern::{self, Patterns};
 use crate::{BrokerArgs, JsonArgs, names};
 
@@ -63,14 +63,16 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     if args.if_exists {
         let names = args.names.iter();
         let hints = names.filter_map(|name| pattern::hint("topic", "delete", name));
-        hints.for_each(output::warn);
+        for warning in hints {
+            output::warn(Harmless::Advice, warning);
+        }
     } else {
         existing::reject_patterns("delete", &args.names)?;
     }
     let client = args.brokers.connect().await?;
     let names = Vec::from_iter(args.names.iter().map(String::as_str));
     let plans = plan_named(&client, &names).await?;
-    plans.iter().for_each(warn_of_queues);
+    let effects = plans.iter().flat_map(side_effects).collect();
     let warnings = plans.iter().filter_map(|plan| {
         let amount = match plan.records {
             Some(0) => return None,
@@ -82,7 +84,7 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     let question = "Delete these records permanently, with their topics?";
     let decision = args
         .confirm
-        .warn_and_ask(&Vec::from_iter(warnings), question);
+        .confirm_deletion(effects, warnings.collect(), question);
     decision.finish("delete these topics", out)?;
     if args.confirm.asks_of_losses() {
         check_unchanged(&client, &names, &plans).await?;
@@ -103,14 +105,16 @@ async fn plan_named(client: &Client, names: &[&str]) -> Result<Vec<DeletionPlan>
     Ok(plan_deletion(client, &topics).await)
 }
 
-fn warn_of_queues(plan: &DeletionPlan) {
+/// What the deletion does to queues.
+fn side_effects(plan: &DeletionPlan) -> Vec<String> {
     let name = &plan.topic.name;
-    warn_of_jobs(name, plan.jobs);
-    for queue in &plan.dead_letters_of {
-        output::warn(format_args!(
-            "the queue `{queue}` needs `{name}` for its dead letters; without it, its failed jobs stay unfinished"
-        ));
-    }
+    let of_letters = plan.dead_letters_of.iter().map(|queue| {
+        format!("the queue `{queue}` needs `{name}` for its dead letters; without it, its failed jobs stay unfinished")
+    });
+    describe_jobs(name, plan.jobs)
+        .into_iter()
+        .chain(of_letters)
+        .collect()
 }
 
 /// Fails if the topics have records that were not shown. The user may have taken long to answer.
@@ -170,7 +174,9 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
     let mut page = Page::default();
     page.line(format_args!("{count} to delete"));
     page.table(table(&plans));
-    plans.iter().for_each(warn_of_queues);
+    for effect in plans.iter().flat_map(side_effects) {
+        output::warn(Harmless::Decided, effect);
+    }
     let question = format!("Delete {count} with all records?");
     let decision = args.confirm.decide(&page, &question, args.json, out)?;
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));

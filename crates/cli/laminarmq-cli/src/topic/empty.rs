@@ -7,9 +7,9 @@ use laminarmq_admin::losses::freed_space;
 use laminarmq_admin::trim::{TrimPlan, deleted, plan_emptying};
 use laminarmq_client::{Client, Topic};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::Out;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::{Value, json};
 
 use super::existing;
@@ -17,7 +17,7 @@ use super::freed_space::FreedByTopic;
 use super::trim;
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
-use crate::losses::{up_to, warn_of_jobs};
+use crate::losses::{describe_jobs, up_to};
 use crate::pattern::{self, Patterns};
 use crate::{BrokerArgs, JsonArgs, names};
 
@@ -59,7 +59,9 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
     let mut gaps = Gaps::default();
     for plan in &plans {
         gaps.partitions(&plan.topic.name, plan.missing.clone());
-        warn_of_jobs(&plan.topic.name, plan.jobs);
+        if let Some(loss) = describe_jobs(&plan.topic.name, plan.jobs) {
+            output::warn(Harmless::Decided, loss);
+        }
     }
     gaps.report("nothing was deleted: the list of records is incomplete")?;
     let total = plans.iter().map(|plan| deleted(&plan.partitions)).sum();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laminarmq_control::usage::FreedSpace;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 use serde_json::{Value, json};
 
 /// Smaller amounts are not worth a line.
@@ -42,19 +42,28 @@ impl FreedByTopic {
             ));
         }
         if let Some(bytes) = amount(space.held_bytes) {
-            output::warn(format_args!(
-                "{bytes} of `{topic}` {stay} on the disks, because a hard link or another program holds the files; remove the link, or end that program"
-            ));
+            output::warn(
+                Harmless::Found,
+                format_args!(
+                    "{bytes} of `{topic}` {stay} on the disks, because a hard link or another program holds the files; remove the link, or end that program"
+                ),
+            );
         }
         if let Some(bytes) = amount(space.unstable_bytes) {
-            output::warn(format_args!(
-                "{bytes} of `{topic}` {stay} on the disks until an open transaction has ended; see `laminarmq transaction list`"
-            ));
+            output::warn(
+                Harmless::Found,
+                format_args!(
+                    "{bytes} of `{topic}` {stay} on the disks until an open transaction has ended; see `laminarmq transaction list`"
+                ),
+            );
         }
         if let Some(bytes) = amount(space.waiting_bytes) {
-            output::warn(format_args!(
-                "{bytes} of `{topic}` {stay} on the disks, because there is no room to copy the rest of their segments; trim more, or free other space"
-            ));
+            output::warn(
+                Harmless::Found,
+                format_args!(
+                    "{bytes} of `{topic}` {stay} on the disks, because there is no room to copy the rest of their segments; trim more, or free other space"
+                ),
+            );
         }
     }
 }

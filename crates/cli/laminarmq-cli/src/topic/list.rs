@@ -11,7 +11,7 @@ use laminarmq_client::{Client, ClientError, Topic};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde_json::{Value, json};
 
 use super::existing;
@@ -168,7 +168,9 @@ async fn print(
             ));
         }
     }
-    warning(&sizes, topics).into_iter().for_each(output::warn);
+    if let Some(warning) = warning(&sizes, topics) {
+        output::warn(Harmless::Found, warning);
+    }
     Ok(())
 }
 

@@ -4,8 +4,9 @@ use clap::Args;
 use laminarmq_client::clock;
 use laminarmq_control::messages::{Remaining, Request};
 use laminarmq_control::restores::{NewRestore, RestorePlan, RestoreProgress, RestoreRequest};
+use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 use serde_json::json;
 
 use super::skipped_groups::SkippedGroups;
@@ -18,6 +19,9 @@ Examples:
   laminarmq topic restore orders               a deleted topic with its groups, or a queue with its dead letters
   laminarmq topic restore orders --at @-2h --as orders-before
   laminarmq topic restore orders --dry-run
+
+If the backup has several topics of that name, as after a producer has created a deleted one again,
+--point or --at must say which one is meant.
 
 A group that has members, or has committed in the meantime, is moved only after a question. If one is left
 without its offsets, the command names it and exits with 1.
@@ -41,6 +45,9 @@ pub(crate) struct RestoreArgs {
     /// Do not restore the offsets of consumer groups
     #[arg(long, conflicts_with = "groups")]
     no_groups: bool,
+    /// Go on if these parts cannot be restored: schemas or dead-letters
+    #[arg(long, value_name = "PART", value_delimiter = ',')]
+    without: Vec<TopicPart>,
     /// Do not ask before a group loses offsets that it has committed in the new topic
     #[arg(short, long)]
     yes: bool,
@@ -70,6 +77,7 @@ impl RestoreArgs {
             at_ms: self.point.at,
             allows_partial: self.point.allow_partial,
             with_groups: self.groups || (self.target() == self.name && !self.no_groups),
+            without: self.without.clone(),
             dry_run: self.dry_run,
         }))
     }
@@ -79,7 +87,9 @@ pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let mut control = Control::open(&client).await?;
     let plan: RestorePlan = control.call(args.request()).await?;
-    plan.warnings.iter().for_each(output::warn);
+    for warning in &plan.warnings {
+        output::warn(Harmless::Decided, warning);
+    }
     let mut text = describe(args, &plan);
     let mut skipped = SkippedGroups::new(args.yes);
     let waits = !args.dry_run && !args.no_wait;

@@ -6,7 +6,7 @@ use laminarmq_control::messages::Request;
 use laminarmq_control::restores::{GroupMove, RestoreProgress, RestoreRequest};
 use laminarmq_query::quoting::{shell_flag, shell_operand};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 
 use crate::confirm;
 use crate::moves::Control;
@@ -41,9 +41,10 @@ impl SkippedGroups {
         let mut settled = BTreeSet::new();
         while let Some((group, reason)) = next_group(&progress, &settled) {
             settled.insert(group.clone());
-            output::warn(format_args!(
-                "the group {group:?} did not get its offsets in `{topic}`: {reason}"
-            ));
+            output::warn(
+                Harmless::Fails,
+                format_args!("the group {group:?} did not get its offsets in `{topic}`: {reason}"),
+            );
             let question = format!(
                 "Move {group:?} to its offsets at the restore point? Stop its consumers first."
             );

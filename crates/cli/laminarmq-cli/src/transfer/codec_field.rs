@@ -7,9 +7,7 @@ const START: &str = ",\"compression\":\"";
 
 /// Adds the field to the object that `lines` ends with.
 pub(crate) fn add_to_line(codec: Compression, lines: &mut Vec<u8>) {
-    assert!(lines.ends_with(b"}\n"), "a line with an object");
-    lines.truncate(lines.len() - 2);
-    lines.extend_from_slice(format!("{START}{codec}\"}}\n").as_bytes());
+    super::add_field("compression", &codec.name(), lines);
 }
 
 /// The codec that a line names.

@@ -2,30 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_client::{
-    Assignment, CLIENT_ID, Client, ClientError, Consumer, Coordinator, Missing,
-};
-use laminarmq_text::failure::Failure;
-
-use crate::topic_config::{TopicConfig, is_on, visible_configs};
-
-/// The hint for a transfer that stops because of finished jobs.
-pub(crate) const ALL_JOBS: &str =
-    "--all-jobs takes the finished jobs too, and workers then run them again";
-const QUEUE_ENABLE: &str = "queue.enable";
-
-pub(crate) fn is_queue(config: &TopicConfig) -> bool {
-    is_on(&config.configs, QUEUE_ENABLE)
-}
-
-/// Whether `target` is a queue, or becomes one if it is created like a queue.
-pub(crate) async fn takes_jobs(client: &Client, target: &str) -> Result<bool, Failure> {
-    match client.topic(target, Missing::Refuse).await {
-        Ok(_) => Ok(is_on(&visible_configs(client, target).await?, QUEUE_ENABLE)),
-        Err(ClientError::NoSuchTopic(_)) => Ok(client.has_control().await?),
-        Err(error) => Err(error.into()),
-    }
-}
+use laminarmq_client::{Assignment, CLIENT_ID, Client, ClientError, Consumer, Coordinator};
 
 /// Where the unfinished jobs of a queue are.
 #[derive(Debug)]

@@ -73,6 +73,18 @@ struct Saved {
     landmark: Option<(i64, u64, Option<i32>)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     authors: Option<Authors>,
+    /// The first position of the source at the start of the run.
+    #[serde(default)]
+    start: i64,
+}
+
+/// What has happened in the source since the last run.
+#[derive(Debug, Default)]
+pub(crate) struct Continuation {
+    /// The offsets that the source lost before they were read.
+    pub(crate) gaps: BTreeMap<i32, Range<i64>>,
+    /// The partitions whose start has passed records that were transferred.
+    pub(crate) overtaken: Vec<i32>,
 }
 
 /// The stored position of each partition, with its metadata.
@@ -123,8 +135,8 @@ pub(super) struct Positions {
     /// What this run has stored at its start.
     begun: Stored,
     pub(super) parts: BTreeMap<i32, Part>,
-    /// The offsets that the source lost before they were read.
-    pub(super) gaps: BTreeMap<i32, Range<i64>>,
+    starts: BTreeMap<i32, i64>,
+    continuation: Continuation,
     pub(super) landmarks: BTreeMap<i32, Landmark>,
     /// The digest of the last of the records that [`Part::written`] counts.
     pub(super) last_written: BTreeMap<i32, u64>,
@@ -148,6 +160,7 @@ impl Positions {
             read_ms: clock::wall_ms(),
             landmark: None,
             authors: None,
+            start: 0,
         };
         let coordinator = Coordinator::of(client, &source.group);
         let mut known = read_stored(&coordinator, topic).await?;
@@ -173,7 +186,8 @@ impl Positions {
             known,
             new,
             parts: BTreeMap::new(),
-            gaps: BTreeMap::new(),
+            starts: source.starts.clone(),
+            continuation: Continuation::default(),
         })
     }
 
@@ -189,6 +203,7 @@ impl Positions {
         client: &Client,
         source: &Source,
         bounds: &Bounds,
+        check: impl FnOnce(&Continuation) -> Result<(), Failure>,
     ) -> Result<(Identity, Sequences), Failure> {
         let earlier = unfinished_producer(client, &self.topic, &self.known).await?;
         let authors = update_authors(&self.known, bounds, earlier.as_ref());
@@ -216,8 +231,12 @@ impl Positions {
                 position: *position,
                 written: count.saturating_add_signed(saved.ahead),
             };
+            if start.min(position.saturating_add_unsigned(part.written)) > saved.start {
+                self.continuation.overtaken.push(partition);
+            }
             self.continue_with(partition, part.resume(start, saved.reading, source.reading));
         }
+        check(&self.continuation)?;
         if let Some((_, trace)) = &earlier {
             self.last_written.clone_from(&trace.digests);
         }
@@ -254,7 +273,7 @@ impl Positions {
     fn continue_with(&mut self, partition: i32, (part, gap): (Part, Range<i64>)) {
         self.parts.insert(partition, part);
         if !gap.is_empty() {
-            self.gaps.insert(partition, gap);
+            self.continuation.gaps.insert(partition, gap);
         }
     }
 
@@ -298,6 +317,7 @@ impl Positions {
                     part.position,
                     Saved {
                         landmark,
+                        start: self.starts.get(&partition).copied().unwrap_or(0),
                         ..saved(partition, part)
                     },
                 ),

@@ -3,13 +3,13 @@
 //! - The expiry is suspended from the creation on, so an interrupted transfer can be continued at any time.
 //! - Only the run that has created the topic resumes the expiry, and only if it is complete and has written no old record.
 
-use laminarmq_client::{Client, ClientError, Missing, SettingChange, Topic};
+use laminarmq_client::{Client, Missing, SettingChange, Topic};
 use laminarmq_control::backup::EXPIRY_SUSPENDED;
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
-use crate::topic_config::{RETENTION_MS, TopicConfig, default_retention, expiry_age_ms};
+use crate::topic_config::{RETENTION_MS, TopicConfig, default_retention, expiry};
 
 /// In a request, the default number of partitions.
 const DEFAULT_PARTITIONS: i32 = -1;
@@ -26,16 +26,12 @@ pub(crate) struct Suspension {
     has_old_record: bool,
 }
 
-/// Returns the topic `name`. A missing one is created like the `source`, or with the defaults of the broker.
-pub(crate) async fn find_or_create(
+/// Creates the topic `name` like the `source`, or with the defaults of the broker.
+pub(super) async fn create(
     client: &Client,
     name: &str,
     source: Option<&TopicConfig>,
 ) -> Result<(Topic, Option<Suspension>), Failure> {
-    match client.topic(name, Missing::Refuse).await {
-        Err(ClientError::NoSuchTopic(_)) => {}
-        reported => return Ok((reported?, None)),
-    }
     let mut config = match source {
         Some(source) => source.clone(),
         None => match default_retention(client, name).await {
@@ -54,7 +50,7 @@ pub(crate) async fn find_or_create(
         // Kafka has neither, so the topic is created without them.
         limiting.retain(|name, _| ![EXPIRY_SUSPENDED, "queue.enable"].contains(&name.as_str()));
     }
-    let suspension = expiry_age_ms(&limiting).map(|retention_ms| Suspension {
+    let suspension = expiry(&limiting).age_ms().map(|retention_ms| Suspension {
         client: client.clone(),
         topic: name.to_owned(),
         retention_ms,

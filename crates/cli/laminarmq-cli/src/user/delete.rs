@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use laminarmq_admin::acls::Acl;
 use laminarmq_admin::spread::Nodes;
-use laminarmq_admin::users::{self, DeletePlan};
+use laminarmq_admin::users::{self, DeleteError, DeletePlan, Rights};
 use laminarmq_client::Client;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_text::failure::Failure;
@@ -20,9 +20,10 @@ use crate::{BrokerArgs, JsonArgs, login, spellings};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq user delete shop            list the user and its ACLs, and ask
-  laminarmq user delete shop billing --yes
+  laminarmq user delete shop billing --delete-acls --yes
 
-The ACLs of a user remain, and apply to a new user, a certificate or a token with the same name.";
+If a user has rights, a flag must say whether they go, because they also apply to a new user, a
+certificate or a token with the same name. Its denials always remain.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -32,6 +33,12 @@ pub(crate) struct DeleteArgs {
     /// Succeed if a user does not exist
     #[arg(long)]
     if_exists: bool,
+    /// Also delete the ACLs that allow something to the users
+    #[arg(long)]
+    delete_acls: bool,
+    /// Keep them, for a later user, a certificate or a token with the same name
+    #[arg(long, conflicts_with = "delete_acls")]
+    keep_acls: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -48,7 +55,16 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
             .map(String::as_str)
             .collect::<BTreeSet<_>>(),
     );
-    let plans = users::plan_delete(&client, &names).await?;
+    let rights =
+        (args.delete_acls.then_some(Rights::Delete)).or(args.keep_acls.then_some(Rights::Keep));
+    let own = login::effective(&client).user;
+    let own = own.as_deref();
+    let plans = users::plan_delete(&client, &names, rights, own).await;
+    let plans = plans.map_err(|error| match error {
+        DeleteError::Undecided(doubt) => Failure::from(doubt),
+        DeleteError::OwnRights(_) => Failure::failed(error),
+        DeleteError::Client(error) => error.into(),
+    })?;
     let mut out = Out::stdout();
     for name in names
         .iter()
@@ -66,8 +82,6 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     if plans.is_empty() {
         return out.flush();
     }
-    let own = login::effective(&client).user;
-    let own = own.as_deref();
     let question = format!("Delete {}?", human::plural(plans.len() as u64, "user"));
     let decision = args
         .confirm
@@ -92,9 +106,14 @@ fn page(plans: &[DeletePlan], own: Option<&str>) -> Page {
         } else {
             format!("user `{name}` to delete")
         });
-        if !plan.remaining_acls.is_empty() {
-            page.line("these ACLs remain:");
-            page.table(rule::table(&plan.remaining_acls));
+        for (title, acls) in [
+            ("these ACLs go:", &plan.deleted_acls),
+            ("these ACLs remain:", &plan.remaining_acls),
+        ] {
+            if !acls.is_empty() {
+                page.line(title);
+                page.table(rule::table(acls));
+            }
         }
     }
     page
@@ -136,7 +155,8 @@ async fn delete(
 
 fn result(plan: &DeletePlan, is_deleted: bool) -> Value {
     let remaining: Value = plan.remaining_acls.iter().map(rule::json).collect();
-    json!({ "user": plan.name, "deleted": is_deleted, "remaining_acls": remaining })
+    let deleted: Value = plan.deleted_acls.iter().map(rule::json).collect();
+    json!({ "user": plan.name, "deleted": is_deleted, "deleted_acls": deleted, "remaining_acls": remaining })
 }
 
 fn note_remaining(plan: &DeletePlan) {

@@ -17,7 +17,7 @@ use laminarmq_control::SecurityProtocol;
 use laminarmq_query::quoting::{shell_flag, shell_operand};
 use laminarmq_security::Secret;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out};
+use laminarmq_text::output::{self, Harmless, Out};
 use serde_json::json;
 
 use super::settings::{Library, MECHANISM, Settings};
@@ -117,6 +117,7 @@ pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> 
     }
     if text.is_some() && !login::effective(&client).protocol.has_sasl() {
         output::warn(
+            Harmless::Advice,
             "this command has used a listener without passwords; the settings need the address and CA of one with SASL, which \
              `laminarmq user password` prints if --brokers names that listener",
         );

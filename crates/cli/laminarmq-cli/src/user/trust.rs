@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use laminarmq_client::Tls;
 use laminarmq_security::tls::{Anchor, Content, Pem, ServerChain, files_in};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 
 use super::settings::Library;
 
@@ -102,6 +102,7 @@ impl Trust {
             }
             (Some(Anchor::SelfSigned), _) => {
                 output::warn(
+                    Harmless::Advice,
                     "the broker's certificate is self-signed, so clients need the new file after each renewal",
                 );
                 return Ok(());
@@ -119,9 +120,10 @@ impl Trust {
         if asked.is_some() {
             return Err(Failure::usage(problem).hint(format_args!("nothing was changed; {HINT}")));
         }
-        output::warn(format_args!(
-            "{problem}; correct the settings, and next time {HINT}"
-        ));
+        output::warn(
+            Harmless::Advice,
+            format_args!("{problem}; correct the settings, and next time {HINT}"),
+        );
         Ok(())
     }
 }
@@ -138,9 +140,12 @@ pub(super) fn warn_about_host(tls: Option<&Tls>, hosts: &[&str]) {
     if let (Some(chain), [host]) = (tls.and_then(Tls::server_chain), hosts)
         && !chain.is_valid_for(host)
     {
-        output::warn(format_args!(
-            "the broker's certificate is not valid for {host}, so clients will reject it; start the broker with one of its names \
+        output::warn(
+            Harmless::Advice,
+            format_args!(
+                "the broker's certificate is not valid for {host}, so clients will reject it; start the broker with one of its names \
              as --advertise, and put that into the settings"
-        ));
+            ),
+        );
     }
 }

@@ -16,6 +16,7 @@ pub mod tracked;
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Write as _};
 
+use laminarmq_client::Doubt;
 pub use laminarmq_input::base64;
 use serde_json::Value;
 
@@ -101,8 +102,34 @@ pub fn note(text: impl Display) {
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
+/// Why the user need not decide anything before a command goes on after a warning. If none of these reasons holds, the command has a
+/// [`Doubt`] instead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Harmless {
+    /// The user has asked for this effect, has accepted it with a flag, or is asked next.
+    Decided,
+    /// The command fails if the matter has an effect.
+    Fails,
+    /// The command or the cluster tries again.
+    Retried,
+    /// The command keeps the data as it is, or at worst repeats something.
+    Cautious,
+    /// It says how a file is read. Only a clear title, and spaces and quotes around fields, are not stored.
+    Format,
+    /// It describes a state that the command has found, and does not change.
+    Found,
+    /// It is about a setting or a login, and affects no record and no right.
+    Advice,
+}
+
+/// Fails unless the user has consented to go on, and then warns.
+pub fn resolve(doubt: Doubt, has_consent: bool) -> Result<(), Failure> {
+    warn(Harmless::Decided, doubt.resolve(has_consent)?);
+    Ok(())
+}
+
 /// Writes a warning to stderr, as one line.
-pub fn warn(text: impl Display) {
+pub fn warn(_: Harmless, text: impl Display) {
     let (on, off) = if styled(io::stderr().is_terminal()) {
         ("\x1b[1;33m", "\x1b[0m")
     } else {

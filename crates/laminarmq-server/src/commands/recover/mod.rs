@@ -15,7 +15,7 @@ use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use report::Report;
 
 pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
@@ -86,7 +86,7 @@ fn warn_of_transactions(partitions: &[RecoveredPartition]) {
         .iter()
         .any(|it| it.topic == "__transaction_state")
     {
-        output::warn(TRANSACTIONS_ADVICE);
+        output::warn(Harmless::Decided, TRANSACTIONS_ADVICE);
     }
 }
 
@@ -174,9 +174,12 @@ fn print_plan(plan: &RecoveryPlan, args: &RecoverArgs, out: &mut Out) -> Result<
     Report::of(plan).warn(&mut BTreeSet::new());
     if lost > 0 {
         let lost = human::plural(lost as u64, "partition");
-        output::warn(format_args!(
-            "{lost} without any records: add the directories of more nodes if you have them"
-        ));
+        output::warn(
+            Harmless::Decided,
+            format_args!(
+                "{lost} without any records: add the directories of more nodes if you have them"
+            ),
+        );
     }
     Ok(())
 }

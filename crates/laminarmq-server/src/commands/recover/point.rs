@@ -14,7 +14,7 @@ use laminarmq_query::quoting::shell_word;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use rustix::process::{Resource, getrlimit};
 use serde_json::{Value, json};
 
@@ -62,6 +62,7 @@ async fn restore(
         recovery.set_read_only();
         if tier_bytes.is_some() {
             output::warn(
+                Harmless::Decided,
                 "with --read-only, nothing protects the records in tiers: the old cluster deletes them when its points expire",
             );
         }
@@ -84,7 +85,7 @@ async fn restore(
     warn_of_transactions(recovery.partitions());
     warn_of_gap(args, &recovery);
     match recovery.check_space() {
-        Err(error) if args.dry_run => output::warn(error),
+        Err(error) if args.dry_run => output::warn(Harmless::Decided, error),
         checked => checked.map_err(explain)?,
     }
     let writes = !args.dry_run && (args.yes || confirm(&args.data_dir, remark)?);
@@ -115,7 +116,7 @@ async fn restore(
 fn warn_of_gap(args: &RecoverArgs, recovery: &PointRecovery) {
     let mut ends = recovery.partitions().iter().zip(recovery.next_offsets());
     if ends.any(|(partition, next_offset)| next_offset > partition.end_offset) {
-        output::warn(offset_gap_advice(args.offset_gap));
+        output::warn(Harmless::Decided, offset_gap_advice(args.offset_gap));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use laminarmq_broker::{RecoveredPartition, RecoveryPlan, RecoveryTarget};
-use laminarmq_text::output;
+use laminarmq_text::output::{self, Harmless};
 use serde_json::{Value, json};
 
 /// Maximum number of remarks that are printed about single partitions.
@@ -29,7 +29,7 @@ impl<'a> Report<'a> {
     /// Prints the warnings that are not among the `known` ones, and adds them there.
     pub(super) fn warn(&self, known: &mut BTreeSet<String>) {
         for note in self.notes.iter().filter(|it| known.insert((*it).clone())) {
-            output::warn(note);
+            output::warn(Harmless::Decided, note);
         }
         let noted = self.partitions.iter().flat_map(|partition| {
             let name = format!("{}/{}", partition.topic, partition.partition);
@@ -40,11 +40,14 @@ impl<'a> Report<'a> {
         });
         let noted: Vec<_> = noted.filter(|it| known.insert(it.clone())).collect();
         for note in noted.iter().take(NOTES_MAX) {
-            output::warn(note);
+            output::warn(Harmless::Decided, note);
         }
         if noted.len() > NOTES_MAX {
             let more = noted.len() - NOTES_MAX;
-            output::warn(format_args!("{more} more warnings; --json shows all"));
+            output::warn(
+                Harmless::Decided,
+                format_args!("{more} more warnings; --json shows all"),
+            );
         }
     }
 

@@ -22,8 +22,9 @@ use super::Cli;
 use crate::config::file;
 
 /// Commands that delete data. They are never suggested for a misspelt command.
-const DESTRUCTIVE: [&str; 13] = [
+const DESTRUCTIVE: [&str; 14] = [
     "clear",
+    "confirm-new",
     "confirm-time",
     "decommission",
     "delete",

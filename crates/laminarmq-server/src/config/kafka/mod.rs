@@ -15,6 +15,7 @@ use super::critical::is_critical;
 use super::variables::{Variables, misspelt};
 pub(super) use given::Given;
 use laminarmq_cli::values::suggest;
+use laminarmq_control::doubt::{Consent, Doubt};
 use laminarmq_text::failure::Failure;
 use listeners::Listeners;
 use table::{Treatment, row_of};
@@ -89,12 +90,15 @@ pub(super) fn check_prefixes(variables: &Variables) -> Result<(), Failure> {
 }
 
 /// For a start without `kafka-env`. It leaves out the variables that clients and tools may have.
-pub(super) fn warning_of_unread(variables: &Variables) -> Option<String> {
+pub(super) fn doubt_of_unread(variables: &Variables) -> Option<Doubt> {
     let mut given = Given::default();
     given.add_variables(variables);
     let of_broker = given.iter().filter(|(name, value)| {
         let is_shared = *name == "opts" || value.origin == "CLUSTER_ID";
+        // Kubernetes and Docker set such variables for a service with the name `kafka`.
+        let is_link = value.text.starts_with("tcp://");
         !is_shared
+            && !is_link
             && !matches!(
                 row_of(name).treatment,
                 Treatment::OfJava | Treatment::Unknown
@@ -102,9 +106,7 @@ pub(super) fn warning_of_unread(variables: &Variables) -> Option<String> {
     });
     let names = Vec::from_iter(of_broker.map(|(_, value)| value.origin.as_str()));
     (!names.is_empty()).then(|| {
-        format!(
-            "ignoring Kafka's variables {}; add --kafka-env to apply them",
-            names.join(", ")
-        )
+        let what = format_args!("Kafka's variables {} are ignored", names.join(", "));
+        Doubt::new(what, Consent::IgnoreKafkaVariables).remedy("add --kafka-env to apply them")
     })
 }

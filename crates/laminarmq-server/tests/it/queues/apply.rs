@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use laminarmq_testkit::commands::broker::Broker;
-use laminarmq_testkit::commands::{laminarmq, run};
+use laminarmq_testkit::commands::{laminarmq, run, said};
 use serde_json::json;
 
 use super::Mails;
@@ -43,7 +43,10 @@ fn schedules_are_applied_once_exported_and_pruned_but_never_resumed() {
     mails.ok("queue schedule pause mails yearly");
     mails.ok("queue pause mails --for 1h");
     assert_eq!(apply(&[]), "no changes\n");
-    assert_eq!(mails.ok("cluster export"), BASE);
+    let export = said(&mut mails.broker.command(&["cluster", "export"]));
+    assert_eq!((export.code, export.stdout.as_str()), (Some(0), BASE));
+    assert!(export.stderr.contains("paused here"), "{export:?}");
+    assert_eq!(export.stderr.lines().count(), 1, "{export:?}");
 
     mails.ok("queue schedule set mails extra --every 365d --value x");
     let later = "[queues.mails.schedules.yearly]\ncron = '0 0  29 2 *'\ntz = 'utc'";

@@ -164,6 +164,11 @@ fn commands_of_topics_count_the_jobs_that_they_remove() {
             "include 3 unfinished jobs",
         );
     }
-    mails.says("topic trim mails --to 3", 0, "include 2 unfinished jobs");
-    mails.says("topic delete mails", 0, "include 1 unfinished job");
+    for (command, loss) in [
+        ("topic trim mails --to 3", "include 2 unfinished jobs"),
+        ("topic delete mails", "include 1 unfinished job"),
+    ] {
+        mails.says(command, 1, "repeat the command with --yes");
+        mails.says(&format!("{command} --yes"), 0, loss);
+    }
 }

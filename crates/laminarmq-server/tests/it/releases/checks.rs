@@ -340,11 +340,17 @@ impl<'a> Cluster<'a> {
         assert_same_rows(columns(&found, &["offset", "value"]), jobs, "reports");
     }
 
-    /// The export names only what was chosen. The nodes have a longer default retention than those of the release had.
+    /// The export names no inherited number of replicas. The nodes have a longer default retention than those of the release had, and
+    /// the export declares it, because it exceeds seven days.
     fn follows_defaults(&self) {
         for name in &self.manifest.following_topics {
-            let export = ok(&mut self.command("cluster export"));
-            let table = format!("[topics.{name}]\npartitions = 1\n\n");
+            if !self.manifest.schemas.is_empty() {
+                let stopped = said(&mut self.command("cluster export"));
+                assert_eq!(stopped.code, Some(1), "{stopped:?}");
+                assert!(stopped.stderr.contains("--schemas"), "{stopped:?}");
+            }
+            let export = ok(&mut self.command("cluster export --allow-partial"));
+            let table = format!("[topics.{name}]\npartitions = 1\nretention = \"14d\"\n\n");
             assert!(export.contains(&table), "{export}");
             let described = self.json(&format!("topic describe {name}"));
             let settings = columns(list(&described["settings"]), &["name", "value"]);

@@ -55,10 +55,12 @@ fn printed_settings_log_in_and_acls_decide() {
             .fails(&words("user create shop"))
             .contains("already exists")
     );
-    assert!(broker.fails(&words("user delete shop")).contains("--yes"));
+    let refusal = |line| broker.fails(&words(line));
+    assert!(refusal("user delete shop --yes").contains("--delete-acls"));
+    assert!(refusal("user delete shop --keep-acls").contains("--yes"));
     assert_eq!(produce().code, Some(0));
 
-    let deleted = run(&broker, "user delete shop --yes");
+    let deleted = run(&broker, "user delete shop --keep-acls --yes");
     assert!(deleted.stdout.contains("prefixed  orders"), "{deleted:?}");
     assert!(
         deleted.stderr.contains("acl delete --principal shop"),
@@ -120,11 +122,14 @@ fn any_name_and_password_survive_their_settings() {
 #[test]
 fn acls_are_explained_listed_and_deleted() {
     let broker = Secured::start(&[]);
-    let created = run(
-        &broker,
-        "acl create --principal User:shop --consume --topic orders*",
-    );
-    for warning in ["--topic-prefix orders ", "--group", "no user `shop`"] {
+    let create = "acl create --principal User:shop --consume --topic";
+    let rejected = broker.fails(&words(&format!("{create} orders*")));
+    for advice in ["can never match", "--topic-prefix orders "] {
+        assert!(rejected.contains(advice), "{rejected}");
+    }
+    let created = run(&broker, &format!("{create} payments"));
+    assert_eq!(created.code, Some(0), "{created:?}");
+    for warning in ["--group", "no user `shop`"] {
         assert!(created.stderr.contains(warning), "{created:?}");
     }
     let explain = || {

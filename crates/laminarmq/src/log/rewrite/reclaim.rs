@@ -41,6 +41,18 @@ impl<E: LogEnv> SegmentRewrite<E> {
         })
     }
 
+    /// The highest timestamp of the records before `index`. `None` unless `index` is inside the segment, and after its first record.
+    ///
+    /// # Errors
+    ///
+    /// As [`Log::entry`].
+    pub fn max_timestamp_before(&self, index: u64) -> Result<Option<i64>, ReadError> {
+        let info = self.info();
+        let is_inside = info.base_index < index && index < info.end_index;
+        let last = is_inside.then(|| self.entry(index - 1)).transpose()?;
+        Ok(last.map(|entry| entry.max_timestamp))
+    }
+
     fn entry(&self, index: u64) -> Result<EntryInfo, ReadError> {
         let entry = poll_ready(self.old.segment.view(0).entry(index))?;
         Ok(describe(index, &entry))

@@ -32,14 +32,17 @@ pub struct CreatePlan {
     pub existing: Vec<Acl>,
 }
 
-/// Fails if a denial can never match.
+/// Fails if an ACL can never match.
 pub async fn plan_create(
     admin: &Admin,
     selection: &Selection,
     permission: i8,
 ) -> Result<CreatePlan, CreateError> {
     selection.check_complete()?;
-    let wanted = selection.expand(permission);
+    let mut wanted = selection.expand(permission);
+    if !admin.has_control().await? {
+        wanted = wanted.into_iter().map(Acl::for_kafka).collect();
+    }
     if let Some(flaw) = first_flaw(admin, &wanted).await {
         return Err(flaw.into());
     }

@@ -118,9 +118,15 @@ pub async fn explain(admin: &Admin, question: Question) -> Result<Explanation, C
     admin.control_any(&request).await
 }
 
-/// A denial that can never match.
+/// An ACL that can never match.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the denial of {} on {} for `{}` can never match", super::operation_word(.acl.operation), .acl.pattern.text(), .acl.principal)]
+#[error(
+    "the {} {} on {} for `{}` can never match",
+    if .acl.denies() { "denial of" } else { "right to" },
+    super::operation_word(.acl.operation),
+    .acl.pattern.text(),
+    .acl.principal
+)]
 pub struct Flaw {
     pub acl: Acl,
     pub reason: String,
@@ -140,13 +146,13 @@ pub async fn stored_flaws(admin: &Admin, acls: &[Acl]) -> Vec<Flaw> {
     flaws.filter(|flaw| acls.contains(&flaw.acl)).collect()
 }
 
-/// The same for ACLs that are not stored yet.
+/// The first flaw of ACLs that are not stored yet.
 pub async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
     // Each request takes a connection, and a flaw is in the user or in the resource.
     let mut users = BTreeSet::new();
     let mut patterns = BTreeSet::new();
     for acl in acls {
-        if !acl.denies() {
+        if !acl.denies() && has_plain_names(acl) {
             continue;
         }
         let has_new_user = users.insert(&acl.principal);
@@ -154,12 +160,31 @@ pub async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
             continue;
         }
         let request = Request::Explain(ExplainRequest::Flaw(acl.into()));
-        if let Ok(Some(reason)) = admin.control_any::<Option<String>>(&request).await {
+        let response = admin.control_any::<Option<String>>(&request).await;
+        if let Some(reason) = response.unwrap_or_else(|_| star_in_topic(acl)) {
             let acl = acl.clone();
             return Some(Flaw { acl, reason });
         }
     }
     None
+}
+
+/// Such names have no flaw.
+fn has_plain_names(acl: &Acl) -> bool {
+    let is_plain = |name: &str| {
+        let is_usual = |letter: char| letter.is_ascii_alphanumeric() || "._-@".contains(letter);
+        name == super::WILDCARD || name.chars().all(is_usual)
+    };
+    let pattern = &acl.pattern;
+    acl.user().is_some_and(is_plain)
+        && (pattern.resource_type != super::TOPIC
+            || (is_plain(&pattern.name) && !pattern.has_star()))
+}
+
+/// The only flaw that is known without the help of the broker.
+fn star_in_topic(acl: &Acl) -> Option<String> {
+    let reason = "`*` is a wildcard only as a whole literal name; use a prefix without `*`";
+    (acl.pattern.resource_type == super::TOPIC && acl.pattern.has_star()).then(|| reason.to_owned())
 }
 
 fn check(

@@ -1,6 +1,7 @@
 //! An ACL with the codes of Kafka's protocol, and its words. A code without a word is shown as a number.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv6Addr};
 
 use laminarmq_control::explain::Rule;
 use serde_json::{Value, json};
@@ -115,6 +116,11 @@ impl Pattern {
         self.pattern_type == LITERAL && self.name != WILDCARD
     }
 
+    /// Whether it has a `*` that is no wildcard.
+    pub fn has_star(&self) -> bool {
+        self.name.contains(WILDCARD) && (self.pattern_type == PREFIXED || self.name != WILDCARD)
+    }
+
     /// The names to which it applies. It leaves out `*`, because no pattern stands for that name alone.
     pub fn select<'a>(&'a self, names: &'a BTreeSet<String>) -> impl Iterator<Item = &'a String> {
         names.iter().filter(|name| {
@@ -184,6 +190,21 @@ impl Acl {
             self.operation,
             self.permission
         ])
+    }
+
+    /// With its host as Java prints it. Kafka compares hosts as text, so `::1` would never match there.
+    pub fn for_kafka(mut self) -> Self {
+        if let Ok(address) = self.host.parse::<Ipv6Addr>() {
+            let groups = address.segments().map(|group| format!("{group:x}"));
+            self.host = groups.join(":");
+        }
+        self
+    }
+
+    /// Whether it has this host, in any spelling.
+    pub fn has_host(&self, host: &str) -> bool {
+        let address = |text: &str| text.parse::<IpAddr>().ok();
+        self.host == host || address(host).is_some_and(|host| address(&self.host) == Some(host))
     }
 
     pub fn includes(&self, operation: i8) -> bool {
@@ -284,4 +305,30 @@ impl From<&Acl> for Rule {
 
 pub fn principal(user: &str) -> String {
     format!("{USER_PREFIX}{user}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hosts_are_spelled_as_kafka_compares_them() {
+        for (typed, sent) in [
+            ("::1", "0:0:0:0:0:0:0:1"),
+            ("2001:DB8::0a", "2001:db8:0:0:0:0:0:a"),
+            ("192.0.2.7", "192.0.2.7"),
+            ("*", "*"),
+        ] {
+            let acl = Acl {
+                pattern: Pattern::literal(TOPIC, "orders"),
+                principal: "User:shop".to_owned(),
+                host: typed.to_owned(),
+                operation: Operation::Read as i8,
+                permission: ALLOW,
+            };
+            let acl = acl.for_kafka();
+            assert_eq!(acl.host, sent);
+            assert!(acl.has_host(typed));
+        }
+    }
 }

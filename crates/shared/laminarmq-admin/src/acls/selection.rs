@@ -15,6 +15,8 @@ pub struct Selection {
     pub produce: bool,
     /// The role of a consumer.
     pub consume: bool,
+    /// The role that looks at queues and their jobs, and changes nothing. Each topic also stands for the group of its name.
+    pub inspect: bool,
     pub operations: Vec<Operation>,
     pub patterns: Vec<Pattern>,
     /// If it is empty, new ACLs apply to all hosts.
@@ -52,17 +54,30 @@ impl Selection {
     }
 
     fn has_operations(&self) -> bool {
-        self.produce || self.consume || !self.operations.is_empty()
+        self.produce || self.consume || self.inspect || !self.operations.is_empty()
     }
 
-    /// The roles have the operations of `kafka-acls`.
+    /// The patterns, and the groups that they imply.
+    fn resources(&self) -> Vec<Pattern> {
+        let queues =
+            (self.patterns.iter()).filter(|pattern| self.inspect && pattern.resource_type == TOPIC);
+        let groups = queues.map(|queue| Pattern {
+            resource_type: GROUP,
+            ..queue.clone()
+        });
+        self.patterns.iter().cloned().chain(groups).collect()
+    }
+
+    /// The roles of producers and consumers have the operations of `kafka-acls`.
     pub fn operations_on(&self, resource_type: i8) -> Vec<Operation> {
         use Operation::{Create, Describe, Read, Write};
-        let roles: [(bool, i8, &[Operation]); 4] = [
+        let roles: [(bool, i8, &[Operation]); 6] = [
             (self.produce, TOPIC, &[Write, Describe, Create]),
             (self.produce, TRANSACTIONAL_ID, &[Write, Describe]),
             (self.consume, TOPIC, &[Read, Describe]),
             (self.consume, GROUP, &[Read]),
+            (self.inspect, TOPIC, &[Read, Describe]),
+            (self.inspect, GROUP, &[Describe]),
         ];
         let roles = roles.into_iter().filter(|it| it.0 && it.1 == resource_type);
         let single = self
@@ -101,7 +116,7 @@ impl Selection {
             &self.hosts
         };
         let mut acls = BTreeSet::new();
-        for pattern in &self.patterns {
+        for pattern in &self.resources() {
             for operation in self.operations_on(pattern.resource_type) {
                 for user in &self.users {
                     acls.extend(hosts.iter().map(|host| Acl {
@@ -119,7 +134,7 @@ impl Selection {
 
     /// Keeps the ACLs that match one value of each list that is not empty. Hosts are always compared exactly.
     pub fn retain(&self, acls: &mut Vec<Acl>, reach: Reach) {
-        let patterns = &self.patterns;
+        let patterns = &self.resources();
         let is_wide = reach == Reach::Applying;
         acls.retain(|acl| {
             let is_user = |name: &String| {
@@ -138,7 +153,7 @@ impl Selection {
             (self.users.is_empty() || self.users.iter().any(is_user))
                 && (patterns.is_empty() || patterns.iter().any(is_pattern))
                 && (!self.has_operations() || has_operation)
-                && (self.hosts.is_empty() || self.hosts.contains(&acl.host))
+                && (self.hosts.is_empty() || self.hosts.iter().any(|host| acl.has_host(host)))
         });
     }
 }

@@ -17,6 +17,7 @@ pub const PAUSED: &str = "queue.paused";
 pub const PAUSED_UNTIL: &str = "queue.paused.until.ms";
 pub const RATE: &str = "queue.rate";
 pub const BURST: &str = "queue.burst";
+pub const FORMER_NAMES: &str = "queue.former.names";
 
 pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 pub const BACKOFF: &str = "share.retry.backoff.ms";

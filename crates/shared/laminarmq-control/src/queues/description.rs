@@ -65,6 +65,31 @@ pub struct QueuePolicy {
     pub burst: Option<u32>,
 }
 
+impl QueuePolicy {
+    /// The policy after these options are set, apart from a pause.
+    pub fn with(&self, options: &super::QueueOptions) -> Self {
+        let deliveries_max = options
+            .deliveries_max
+            .map(|max| u16::try_from(max).unwrap_or(u16::MAX));
+        let rate = options.rate.or(self.rate).filter(|rate| rate.is_limit());
+        let unless_zero =
+            |given: Option<u64>, present| given.or(present).filter(|value| *value > 0);
+        Self {
+            deliveries_max: deliveries_max.or(self.deliveries_max),
+            backoff_ms: options.backoff_ms.unwrap_or(self.backoff_ms),
+            backoff_max_ms: options.backoff_max_ms.unwrap_or(self.backoff_max_ms),
+            lease_ms: options.lease_ms.unwrap_or(self.lease_ms),
+            delay_max_ms: unless_zero(options.delay_max_ms, self.delay_max_ms),
+            bytes_max: options.bytes_max.or(self.bytes_max),
+            held_max: unless_zero(options.held_max, self.held_max),
+            id_window_ms: unless_zero(options.id_window_ms, self.id_window_ms),
+            rate,
+            burst: rate.map(|_| options.burst.or(self.burst).unwrap_or(1)),
+            ..self.clone()
+        }
+    }
+}
+
 /// Numbers of unfinished jobs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {

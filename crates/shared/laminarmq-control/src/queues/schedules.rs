@@ -19,6 +19,8 @@ pub enum ScheduleAction {
     Describe,
     /// Creates or replaces the schedule, and keeps its pause. Returns a [`ScheduleChange`].
     Set(Box<ScheduleSpec>),
+    /// Stores the copy of a schedule, with [`Pause::Restored`]. It leaves a schedule that has no such pause. Returns a [`ScheduleChange`].
+    Copy(Box<ScheduleSpec>),
     /// Makes the checks of [`Self::Set`], also for a queue that does not exist yet. Returns nothing.
     Validate(Box<ScheduleSpec>),
     /// Returns a [`ScheduleChange`].

@@ -5,6 +5,7 @@
 //! - The newest part always has allocated space to revoke the copies of every log.
 //! - On a file system that copies on write, that space is no guarantee. If a frame does not fit, the stores are synced instead, and all
 //!   parts are released.
+//! - A released part stays in its file until it is overwritten. After an [erasure](Journal::erase), no file has a copy from before it.
 //! - After any other failed write, and after a failed sync, nothing is written again.
 
 mod checkpoint;

@@ -10,11 +10,19 @@ use super::{JournalFile, JournalFs, Written, failed};
 /// A file grows by this many zeros at a time.
 pub(super) const GROWTH_BYTES: u64 = 512 << 10;
 
+/// Zeros are written in pieces of this size.
+const STEP_BYTES: usize = 64 << 10;
+static ZEROS: [u8; STEP_BYTES + SECTOR] = [0; STEP_BYTES + SECTOR];
+
 /// A file that the journal has created.
 pub(super) struct PartFile<F> {
     pub(super) name: &'static str,
     pub(super) file: F,
     pub(super) allocated: u64,
+    /// Only zeros follow this position.
+    pub(super) written: u64,
+    /// It has frames that must be overwritten once it has no part.
+    pub(super) must_erase: bool,
 }
 
 impl<F: JournalFile> PartFile<F> {
@@ -31,7 +39,9 @@ impl<F: JournalFile> PartFile<F> {
         blocks: &[u8],
         head: usize,
     ) -> Written<bool> {
-        let written = self.file.write_blocks(position - head as u64, blocks, head);
+        let start = position - head as u64;
+        self.written = self.written.max(start + blocks.len() as u64);
+        let written = self.file.write_blocks(start, blocks, head);
         self.sync_after(written)
     }
 
@@ -77,10 +87,25 @@ impl<F: JournalFile> PartFile<F> {
         Ok(had_room)
     }
 
+    /// Overwrites all frames with zeros. Returns false if the disk is full, and the file system copies on write.
+    fn erase(&mut self) -> Written<bool> {
+        let end = self.written.min(self.allocated);
+        self.must_erase = false;
+        for position in (SECTOR as u64..end).step_by(STEP_BYTES) {
+            let step =
+                usize::try_from(end - position).map_or(STEP_BYTES, |left| left.min(STEP_BYTES));
+            match self.file.write_at(position, &ZEROS[..step]) {
+                Err(error) if is_out_of_room(&error) => return Ok(false),
+                written => written.map_err(failed("erasing"))?,
+            }
+        }
+        self.written = 0;
+        self.file.sync().map_err(failed("syncing"))?;
+        Ok(true)
+    }
+
     /// One more sector of zeros follows `end`, so that a file that ends with a frame was cut short.
     fn write_zeros(&mut self, end: u64) -> Written<bool> {
-        const STEP_BYTES: usize = 64 << 10;
-        static ZEROS: [u8; STEP_BYTES + SECTOR] = [0; STEP_BYTES + SECTOR];
         while self.allocated < end {
             let left = usize::try_from(end - self.allocated).unwrap_or(usize::MAX);
             let step = left.min(STEP_BYTES);
@@ -94,7 +119,7 @@ impl<F: JournalFile> PartFile<F> {
     }
 }
 
-/// One step of the growth of the file that the next part will use. Run it on another thread.
+/// One step of the growth of the file that the next part will use, or its erasure. Run it on another thread.
 #[must_use = "the journal cannot begin its next part"]
 pub struct Extension<F> {
     pub(super) stored: PartFile<F>,
@@ -112,7 +137,11 @@ impl<F: JournalFile> Extension<F> {
     /// Writes and syncs the zeros.
     pub fn run(self) -> Extended<F> {
         let Self { mut stored, end } = self;
-        let had_room = stored.extend(end);
+        let had_room = if stored.must_erase {
+            stored.erase()
+        } else {
+            stored.extend(end)
+        };
         Extended { stored, had_room }
     }
 }

@@ -53,6 +53,8 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     wanted_length: Option<u64>,
     /// An [`Extension`] has that file.
     is_extending: bool,
+    /// An erasure was asked for while an [`Extension`] had that file.
+    must_erase_extended: bool,
     generation: u64,
     /// The logs with copies. `None`: the checkpoint in progress covers all of them.
     logs: BTreeMap<GroupId, Option<DeferredSync<E>>>,
@@ -82,6 +84,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             unused: Vec::new(),
             wanted_length: None,
             is_extending: false,
+            must_erase_extended: false,
             generation: 0,
             logs: BTreeMap::new(),
             pieces: PieceSchedule::new(limits.pieces),
@@ -116,6 +119,11 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         })
     }
 
+    /// Its directory.
+    pub fn fs(&self) -> &F {
+        &self.fs
+    }
+
     /// The size of the parts that a start would replay, in bytes.
     pub fn bytes(&self) -> u64 {
         self.parts.iter().map(|part| part.end).sum()
@@ -127,6 +135,33 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             part.is_closed = true;
             let stores = self.logs.values_mut().filter_map(Option::take);
             self.checkpoint = Some(Checkpoint::new(stores.collect()));
+        }
+    }
+
+    /// Begins to remove all present copies from the files, as after a deletion of records. Each part is erased after its checkpoint,
+    /// by an [`Extension`].
+    pub fn erase(&mut self) {
+        let parts = self.parts.iter_mut().map(|part| &mut part.stored);
+        for stored in parts.chain(&mut self.unused) {
+            stored.must_erase = stored.written > 0;
+        }
+        self.must_erase_extended = self.is_extending;
+        self.continue_erasure();
+    }
+
+    /// Whether a file may have copies, which an erasure would remove.
+    pub fn has_frames(&self) -> bool {
+        self.is_extending
+            || !self.parts.is_empty()
+            || self.unused.iter().any(|stored| stored.written > 0)
+    }
+
+    /// The next part needs the other file, so that is erased before the present part is closed.
+    fn continue_erasure(&mut self) {
+        let is_other_clean =
+            !self.is_extending && !self.unused.iter().any(|stored| stored.must_erase);
+        if is_other_clean && self.parts.iter().any(|part| part.stored.must_erase) {
+            self.begin_checkpoint();
         }
     }
 
@@ -144,7 +179,9 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
                 .map_err(FailedSync::mark)
                 .map_err(failed("syncing the segments of a checkpoint"))?;
             journal.running_checkpoint = None;
-            journal.release_closed_part()
+            journal.release_closed_part()?;
+            journal.continue_erasure();
+            Ok(())
         })
     }
 
@@ -171,9 +208,17 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     /// Takes the file back.
-    pub fn extended(&mut self, Extended { stored, had_room }: Extended<F::File>) -> Written {
+    pub fn extended(
+        &mut self,
+        Extended {
+            mut stored,
+            had_room,
+        }: Extended<F::File>,
+    ) -> Written {
         self.is_extending = false;
+        stored.must_erase = std::mem::take(&mut self.must_erase_extended) && stored.written > 0;
         self.unused.push(stored);
+        self.continue_erasure();
         self.unless_failed(|journal| {
             if !had_room? {
                 journal.wanted_length = None;
@@ -230,6 +275,16 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     fn next_extension(&mut self) -> Written<Option<Extension<F::File>>> {
+        if !self.is_extending
+            && let Some(index) = self.unused.iter().position(|stored| stored.must_erase)
+        {
+            self.is_extending = true;
+            let stored = self.unused.remove(index);
+            return Ok(Some(Extension {
+                end: stored.allocated,
+                stored,
+            }));
+        }
         let has_unused = self.parts.len() == 1 && !self.is_extending;
         let Some(length) = self.wanted_length.take_if(|_| has_unused) else {
             return Ok(None);
@@ -366,6 +421,8 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             name,
             file,
             allocated: 0,
+            written: 0,
+            must_erase: false,
         }))
     }
 

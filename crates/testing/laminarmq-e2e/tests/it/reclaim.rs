@@ -115,10 +115,13 @@ fn trim_without_room_for_its_copy_warns_and_a_larger_trim_frees_the_disk() {
 
 #[test]
 fn lower_size_frees_a_full_disk() {
-    follow("topic alter-config t -c retention.bytes=100000", "sync");
+    follow(
+        "topic alter-config t -c retention.bytes=100000 --yes",
+        "sync",
+    );
 }
 
 #[test]
 fn shorter_retention_frees_a_full_disk() {
-    follow("topic alter-config t -c retention=3d", "sync");
+    follow("topic alter-config t -c retention=3d --yes", "sync");
 }

@@ -4,6 +4,7 @@ use super::draft::{Draft, Headers, blame};
 use crate::api::call::{Call, check_partition};
 use crate::api::problem::Problem;
 use bytes::Bytes;
+use laminarmq_admin::expiry::{self, Expiry};
 use laminarmq_broker_node::limits::api::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_kafka::partitioner::Partitioner;
@@ -155,17 +156,22 @@ impl<'a> Batches<'a> {
     fn check_timestamp(&self, timestamp: i64) -> Result<(), Problem> {
         let settings = &self.topic.settings;
         let is_kept = settings.timestamp_type != TimestampType::LogAppend;
-        let is_expired = || {
-            settings.cleanup.deletes()
-                && settings
-                    .retention
-                    .age_ms
-                    .is_some_and(|age_ms| age_ms < self.now_ms.abs_diff(timestamp))
+        let retention_ms = (settings.retention.age_ms)
+            .filter(|_| is_kept && settings.cleanup.deletes())
+            .map(|age_ms| age_ms.saturating_add(settings.queue.delay_max_ms));
+        let expiry = Expiry {
+            retention_ms: retention_ms.and_then(|ms| i64::try_from(ms).ok()),
+            is_suspended: settings.is_expiry_suspended,
+            is_queue: settings.queue.is_declared,
         };
         let flaw = if timestamp < 0 {
             "is negative"
-        } else if is_kept && is_in_seconds(timestamp) && is_expired() {
+        } else if is_in_seconds(timestamp)
+            && retention_ms.is_some_and(|ms| ms < self.now_ms.abs_diff(timestamp))
+        {
             "looks like seconds, and retention would delete the record at once"
+        } else if expiry.is_expired(timestamp, self.now_ms) {
+            return Err(Problem::invalid(expiry::rejection(&self.topic.topic.name)));
         } else {
             return Ok(());
         };

@@ -14,6 +14,7 @@ use laminarmq_control::messages::Request;
 use laminarmq_control::restores::{
     GroupMove, NewRestore, RestorePlan, RestoreProgress, RestoreRequest,
 };
+use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_metadata::TopicImage;
 use schemars::JsonSchema;
@@ -37,7 +38,7 @@ pub(in crate::api) struct WantedRestore {
     topic: Option<String>,
     /// Another history in the same store. By default that of the cluster.
     history: Option<String>,
-    /// By default the newest point that has the topic. Send the point and the history of a plan to restore exactly that.
+    /// By default the newest point that has the topic, unless an earlier one has another topic of that name. Send the point and the history of a plan to restore exactly that.
     point: Option<u64>,
     /// Instead of `point`: the last point up to this time.
     at_ms: Option<i64>,
@@ -47,6 +48,12 @@ pub(in crate::api) struct WantedRestore {
     /// Whether consumer groups get their offsets. By default they do if the topic keeps its name. Those that have members, or have
     /// committed in the new topic, are skipped, and the progress names them.
     groups: Option<bool>,
+    /// Goes on if a schema cannot be restored, although records may then be misread.
+    #[serde(default)]
+    without_schemas: bool,
+    /// Goes on if the queue of dead letters exists already, and so does not get those of the point.
+    #[serde(default)]
+    without_dead_letters: bool,
     /// Only returns the plan.
     #[serde(default)]
     dry_run: bool,
@@ -85,6 +92,12 @@ pub(in crate::api) async fn start(
         return Err(Problem::invalid("send point or at_ms, not both"));
     }
     let topic = wanted.topic.unwrap_or_else(|| wanted.source.clone());
+    let without = [
+        wanted.without_schemas.then_some(TopicPart::Schemas),
+        wanted
+            .without_dead_letters
+            .then_some(TopicPart::DeadLetters),
+    ];
     let request = Request::Restore(RestoreRequest::Start(NewRestore {
         source: wanted.source.clone(),
         target: topic.clone(),
@@ -93,6 +106,7 @@ pub(in crate::api) async fn start(
         at_ms: wanted.at_ms,
         allows_partial: wanted.allow_partial,
         with_groups: wanted.groups.unwrap_or(topic == wanted.source),
+        without: without.into_iter().flatten().collect(),
         dry_run: wanted.dry_run,
     }));
     let admin = call.admin();

@@ -24,7 +24,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The length of a blank file. One in use is longer, because a frame follows its header.
 const BLANK_BYTES: u64 = 512;
@@ -38,6 +38,8 @@ const ERASED_BYTES: usize = 1024;
 /// A data directory as the place of a journal.
 #[derive(Debug)]
 pub struct JournalDir {
+    /// See [`Removals::deletions`](crate::disk::removals::Removals::deletions).
+    deletions: Arc<AtomicU64>,
     root: PathBuf,
     /// `None`: it is only read.
     space: Option<Arc<Space>>,
@@ -49,9 +51,20 @@ pub struct DiskFile(Arc<File>, DirectFile);
 impl JournalDir {
     pub fn new(root: &Path, space: Arc<Space>) -> Self {
         Self {
+            deletions: Arc::default(),
             root: root.to_owned(),
             space: Some(space),
         }
+    }
+
+    /// Lets the journal know when records were deleted, whose copies it must erase.
+    #[must_use]
+    pub fn with_deletions(self, deletions: Arc<AtomicU64>) -> Self {
+        Self { deletions, ..self }
+    }
+
+    pub fn deletions(&self) -> u64 {
+        self.deletions.load(Ordering::Relaxed)
     }
 }
 
@@ -247,6 +260,7 @@ pub(super) fn create_blank(root: &Path) {
 
 pub(super) fn read(root: &Path) -> Result<JournalContents<DiskFile>, DataDirError> {
     let dir = JournalDir {
+        deletions: Arc::default(),
         root: root.to_owned(),
         space: None,
     };

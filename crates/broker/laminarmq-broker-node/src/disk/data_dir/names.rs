@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 22] = [
+pub(super) const OWN: [&str; 23] = [
     "LOCK",
     BACKUP,
     "boot.json",
     "clock.json",
     "epoch.json",
+    FOUNDED,
     HTTP_API,
     HTTP_API_TWIN,
     JOURNAL_FILES[0],
@@ -31,6 +32,7 @@ pub(super) const OWN: [&str; 22] = [
 ];
 
 pub(super) const BACKUP: &str = "backup.json";
+pub(super) const FOUNDED: &str = "founded.json";
 /// The logs that the recovery of a cluster has downloaded from a backup.
 pub(super) const DOWNLOAD: &str = "recovery.download";
 /// An empty file in each directory that a version with the HTTP API has created.

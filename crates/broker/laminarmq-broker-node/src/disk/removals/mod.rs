@@ -30,6 +30,7 @@ use laminarmq_replica::GroupId;
 pub(crate) use retired::RetiredFile;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -39,6 +40,8 @@ use tokio::sync::Notify;
 pub struct Removals {
     pending: Mutex<Pending>,
     added: Notify,
+    /// Counts the times at which files with records were given up.
+    deletions: Arc<AtomicU64>,
     space: Arc<Space>,
     budget: Arc<DiskBudget>,
 }
@@ -58,12 +61,18 @@ impl Removals {
         Self {
             pending: Mutex::default(),
             added: Notify::new(),
+            deletions: Arc::default(),
             space,
             budget,
         }
     }
 
+    pub fn deletions(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.deletions)
+    }
+
     pub fn submit(&self, group: GroupId, job: PrefixRemoval) {
+        self.deletions.fetch_add(1, Ordering::Relaxed);
         self.pending().trims.insert(group, job);
         self.added.notify_one();
     }
@@ -90,6 +99,7 @@ impl Removals {
 
     /// Opens those of the files that have at least `bytes_min`, and that can be freed in steps. Call it before they are deleted or replaced.
     pub fn retire(&self, paths: &[PathBuf], bytes_min: u64) -> Vec<RetiredFile> {
+        self.deletions.fetch_add(1, Ordering::Relaxed);
         let suits = |bytes: u64| {
             let needed = bytes
                 .saturating_mul(RETIRED_FILES_MAX as u64)

@@ -2,6 +2,7 @@
 
 mod deletions;
 mod host;
+mod last_point;
 
 use crate::backup::limits::{
     BLOCK_BYTES_MIN, BUFFERS_MIN, DELAY_CHECK_INTERVAL, TAIL_AGE, TAIL_AGE_MIN, UPLOAD_TIME,
@@ -70,22 +71,9 @@ pub fn run(node: Arc<NodeContext>, agent: Arc<Agent>) -> Work {
     Box::pin(async move {
         tokio::select! {
             () = take_part(&node, &agent) => {}
-            () = await_stop(&node) => {}
+            () = last_point::await_stop(&node) => {}
         }
     })
-}
-
-/// A single node writes a last point, since no other one continues its backup.
-async fn await_stop(node: &NodeContext) {
-    let mut stopping = node.stopping.clone();
-    // An error means that the broker was dropped without a shutdown.
-    let is_shutdown = stopping.wait_for(|stop| *stop).await.is_ok() && !node.failure.is_set();
-    if let Some(backup) = &node.backup
-        && is_shutdown
-        && node.cluster.is_alone()
-    {
-        backup.precede_shutdown().await;
-    }
 }
 
 async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {

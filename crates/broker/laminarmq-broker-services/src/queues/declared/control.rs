@@ -49,7 +49,9 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
         QueueAction::Delete(_) => "DeleteQueue",
         QueueAction::Schedule(_, action) => match action {
             ScheduleAction::Describe => "DescribeSchedule",
-            ScheduleAction::Set(_) | ScheduleAction::Validate(_) => "SetSchedule",
+            ScheduleAction::Set(_) | ScheduleAction::Copy(_) | ScheduleAction::Validate(_) => {
+                "SetSchedule"
+            }
             ScheduleAction::Pause | ScheduleAction::HandOver => "PauseSchedule",
             ScheduleAction::Resume => "ResumeSchedule",
             ScheduleAction::Run => "RunSchedule",
@@ -134,7 +136,7 @@ async fn act(
         QueueAction::Partitioner => json!(partitioner(context, name).await?.map(Partitioner::name)),
         QueueAction::Peek { jobs_max } => {
             admit(&quota).await?;
-            let peeked = peek(&as_worker()?, jobs_max).await;
+            let peeked = peek(&super::Inspection::open(context, name)?, jobs_max).await;
             quota.charge(peeked.jobs.iter().map(Job::json_bytes).sum());
             json!(peeked)
         }
@@ -195,6 +197,9 @@ async fn act_on_schedule(
     Ok(match action {
         ScheduleAction::Describe => json!(schedules::describe(context, queue, name).await?),
         ScheduleAction::Set(spec) => json!(schedules::set(context, queue, name, *spec).await?),
+        ScheduleAction::Copy(spec) => {
+            json!(schedules::set_copy(context, queue, name, *spec).await?)
+        }
         ScheduleAction::Validate(spec) => {
             json!(schedules::validate(context, queue, name, *spec).map(drop)?)
         }

@@ -232,7 +232,7 @@ fn policy(queue: &Queue<'_, op::Describe>) -> QueuePolicy {
 }
 
 /// Returns the oldest unfinished jobs, and takes none.
-pub async fn peek(queue: &Queue<'_, op::Read>, jobs_max: usize) -> Peeked {
+pub async fn peek(super::Inspection(queue): &super::Inspection<'_>, jobs_max: usize) -> Peeked {
     let jobs_max = jobs_max.clamp(1, JOBS_MAX);
     let deadline = queue.node.env.monotonic() + NODE_WAIT_MAX;
     let requests = Vec::from_iter(queue.partitions().into_iter().map(|partition| async move {

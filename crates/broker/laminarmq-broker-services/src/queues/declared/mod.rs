@@ -23,7 +23,7 @@ pub(crate) use control::{handle, name};
 pub use describe::{describe, list, peek};
 pub(crate) use lifecycle::{Pass, holds_dead_letters, prepare_restore};
 pub use lifecycle::{alter, create, delete, purge};
-pub use queue::{Queue, find};
+pub use queue::{Inspection, Queue, find};
 pub use receive::receive;
 pub(crate) use recent_keys::recent_keys;
 pub use redrive::{redrive, redrive_letter};

@@ -107,6 +107,20 @@ impl<'a, O: Op> Queue<'a, O> {
     }
 }
 
+/// A queue whose jobs the caller may see: it may read the topic, and describe or read the group.
+pub struct Inspection<'a>(pub(super) Queue<'a, op::Describe>);
+
+impl<'a> Inspection<'a> {
+    pub fn open(context: RequestContext<'a>, name: &str) -> Result<Self, QueueError> {
+        let image = context.node.image();
+        context.permit_in(&image, op::Read, Topic(name))?;
+        if context.may_in(&image, op::Read, Group(name)).is_none() {
+            context.permit_in(&image, op::Describe, Group(name))?;
+        }
+        Queue::authorized(context.node, &image, name).map(Self)
+    }
+}
+
 pub(super) fn checked_lease(lease_ms: u64) -> Result<Duration, QueueError> {
     let lease = Duration::from_millis(lease_ms);
     if (LEASE_MIN..=LEASE_MAX).contains(&lease) {

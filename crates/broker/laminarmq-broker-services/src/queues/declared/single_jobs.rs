@@ -16,25 +16,23 @@ use laminarmq_types::queues::replacement::producer_for_job;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// It needs the rights of a worker. The audit log has each change.
+/// A change needs the rights of a worker, and the audit log has it.
 pub async fn act_on_job(
     context: RequestContext<'_>,
     name: &str,
     job: &JobSelector,
     action: JobAction,
 ) -> Result<JobReport, QueueError> {
+    if action == JobAction::Show {
+        return show(&super::Inspection::open(context, name)?, job).await;
+    }
     let queue = Queue::open(context, op::Read, name)?;
     let record_change =
         |job: JobId| context.record_use(op::Read, &Topic(name), &format!("job {job}"));
     match job {
         JobSelector::At(job) => {
-            let mut report = act(&queue, *job, action).await?;
-            if action != JobAction::Show {
-                record_change(*job);
-            } else if report.job.state == JobState::Finished {
-                let producer = producer_for_job(job.offset);
-                report.replaced_by = find_replacement(&queue, job.partition, producer).await?;
-            }
+            let report = act(&queue, *job, action).await?;
+            record_change(*job);
             Ok(report)
         }
         JobSelector::SentAs(id) if action.removed_ids().is_some() => {
@@ -47,6 +45,22 @@ pub async fn act_on_job(
             Box::pin(act_on_job(context, name, &job, action)).await
         }
     }
+}
+
+async fn show(
+    super::Inspection(queue): &super::Inspection<'_>,
+    job: &JobSelector,
+) -> Result<JobReport, QueueError> {
+    let job = match job {
+        JobSelector::At(job) => *job,
+        JobSelector::SentAs(id) => one_with(queue, id).await?,
+    };
+    let mut report = ask_leader(queue, job, JobAction::Show).await?;
+    if report.job.state == JobState::Finished {
+        let producer = producer_for_job(job.offset);
+        report.replaced_by = find_replacement(queue, job.partition, producer).await?;
+    }
+    Ok(report)
 }
 
 /// Replaces a job that waits with one that is due at this time, in milliseconds since the Unix epoch. Returns that job.
@@ -77,10 +91,18 @@ fn check(queue: &Queue<'_, op::Read>, action: JobAction) -> Result<(), QueueErro
 
 pub(super) async fn act(
     queue: &Queue<'_, op::Read>,
-    JobId { partition, offset }: JobId,
+    job: JobId,
     action: JobAction,
 ) -> Result<JobReport, QueueError> {
     check(queue, action)?;
+    ask_leader(queue, job, action).await
+}
+
+async fn ask_leader(
+    queue: &Queue<'_, impl Op>,
+    JobId { partition, offset }: JobId,
+    action: JobAction,
+) -> Result<JobReport, QueueError> {
     if offset < 0 || queue.topic.topic.partition(partition).is_none() {
         return Err(JobRefusal::Unknown.into());
     }
@@ -103,11 +125,11 @@ pub(super) async fn find_replacement(
 }
 
 /// Prefers an unfinished job to a finished one, and among those the job that has the id now.
-async fn one_with(queue: &Queue<'_, op::Read>, id: &str) -> Result<JobId, QueueError> {
+async fn one_with(queue: &Queue<'_, impl Op>, id: &str) -> Result<JobId, QueueError> {
     let began = queue.node.env.monotonic();
     let recent = id_search::recent(queue, queue.partitions(), id).await?;
     if let [job] = Vec::from_iter(&recent.jobs)[..]
-        && act(queue, *job, JobAction::Show).await?.job.state != JobState::Finished
+        && ask_leader(queue, *job, JobAction::Show).await?.job.state != JobState::Finished
     {
         return Ok(*job);
     }

@@ -61,6 +61,28 @@ pub async fn set(
     change_and_describe(context, queue, name, decide).await
 }
 
+/// Stores the copy of a schedule, paused. A schedule that a user has resumed, paused or made here stays as it is.
+pub(crate) async fn set_copy(
+    context: RequestContext<'_>,
+    queue: &str,
+    name: &str,
+    spec: ScheduleSpec,
+) -> Result<ScheduleChange, QueueError> {
+    let spec = validate(context, queue, name, spec)?;
+    let now_ms = context.node.time.for_queues().wall_ms;
+    let decide = |present: Option<&Schedule>| {
+        let kept = present
+            .filter(|present| present.pause != Some(Pause::Restored) || present.spec == spec);
+        Ok(Some(kept.cloned().unwrap_or_else(|| Schedule {
+            spec: spec.clone(),
+            author: author_of(context),
+            pause: Some(Pause::Restored),
+            since_ms: now_ms,
+        })))
+    };
+    change_and_describe(context, queue, name, decide).await
+}
+
 /// Makes the checks of [`set`], also for a queue that does not exist yet. Returns the form that would be stored.
 pub(crate) fn validate(
     context: RequestContext<'_>,

@@ -21,7 +21,7 @@ mod rounds;
 mod task;
 mod upkeep;
 
-pub(crate) use changes::{commit, copy, pause_after_restore, validate};
+pub(crate) use changes::{commit, copy, pause_after_restore, set_copy, validate};
 pub use changes::{delete, pause, resume, run, set};
 pub use listing::{describe, list};
 pub use task::run_schedules;

@@ -1,9 +1,10 @@
 //! Users and operators in the metadata, and their credentials.
 
 use super::credentials::{decoy, hash_of};
+use super::outcome::{Ending, Proved};
 use super::{Failure, Identity, Validity, configured};
 use crate::NodeContext;
-use laminarmq_metadata::{Credentials, Users};
+use laminarmq_metadata::Credentials;
 use laminarmq_security::sasl::scram::{Credential, Hash};
 use laminarmq_types::access::{OPERATOR_PREFIX, Principal};
 use laminarmq_types::ids::NodeId;
@@ -23,8 +24,11 @@ pub(super) fn identity(
     proved: &Credential,
 ) -> Result<Identity, Failure> {
     match find(node, name) {
-        Some((identity, all)) if of_hash(&all, proved.hash).as_ref() == Some(proved) => {
-            Ok(identity)
+        Some(((principal, number), all)) if of_hash(&all, proved.hash).as_ref() == Some(proved) => {
+            Ok(Identity {
+                principal,
+                validity: Validity::Account(number, Proved::of(&proved.stored_key)),
+            })
         }
         _ => Err(Failure::Busy("the user was changed during the login")),
     }
@@ -45,42 +49,45 @@ pub(super) fn rejection(node: &NodeContext, name: &str, hash: Option<Hash>) -> F
     Failure::rejected(name, reason)
 }
 
-/// Certificates and tokens have no account that could be deleted.
-pub(super) fn exists(users: &Users, identity: &Identity) -> bool {
-    match (&identity.principal, identity.validity) {
-        (_, Validity::Until(_)) => true,
-        (Principal::User(name), Validity::Account(number)) => users.number(name) == number,
-        (Principal::Operator(node), Validity::Account(_)) => users.operator(*node).is_some(),
-        (_, Validity::Account(_)) => false,
+/// Certificates and tokens have no account that could be deleted, and no password.
+pub(super) fn ending(node: &NodeContext, identity: &Identity) -> Option<Ending> {
+    let Validity::Account(number, proved) = identity.validity else {
+        return None;
+    };
+    let image = node.image();
+    let users = &image.security().users;
+    match &identity.principal {
+        Principal::User(name) if users.number(name) == number => {
+            let is_current = (users.get(name))
+                .is_some_and(|stored| configured::has_proved(node, name, stored, proved));
+            (!is_current).then_some(Ending::PasswordReplaced)
+        }
+        Principal::Operator(id) if users.operator(*id).is_some() => None,
+        _ => Some(Ending::Deleted),
     }
 }
 
-fn find(node: &NodeContext, name: &str) -> Option<(Identity, Credentials)> {
+/// The principal, the number of its account, and its credentials.
+fn find(node: &NodeContext, name: &str) -> Option<((Principal, Option<u64>), Credentials)> {
     let image = node.image();
     let users = &image.security().users;
-    let (principal, number, credentials) = match name.strip_prefix(OPERATOR_PREFIX) {
+    let (account, credentials) = match name.strip_prefix(OPERATOR_PREFIX) {
         Some(id) => {
             let node = NodeId::new(id.parse().ok()?).filter(|it| it.to_string() == id)?;
             (
-                Principal::Operator(node),
-                None,
+                (Principal::Operator(node), None),
                 Credentials::clone(users.operator(node)?),
             )
         }
         None => {
             let credentials = configured::effective(node, name, users.get(name)?);
             (
-                Principal::User(name.into()),
-                users.number(name),
+                (Principal::User(name.into()), users.number(name)),
                 credentials,
             )
         }
     };
-    let identity = Identity {
-        principal,
-        validity: Validity::Account(number),
-    };
-    (!credentials.is_empty()).then_some((identity, credentials))
+    (!credentials.is_empty()).then_some((account, credentials))
 }
 
 fn of_hash(credentials: &Credentials, hash: Hash) -> Option<Credential> {

@@ -5,6 +5,7 @@
 //!   the credential does not exist for that node. So the settings of one node decide nothing for another one.
 
 use super::credentials::{credential_of_salted, decoy, hash_of};
+use super::outcome::Proved;
 use crate::NodeContext;
 use laminarmq_metadata::{Credentials, ScramCredential, ScramMechanism};
 use laminarmq_security::Secret;
@@ -51,6 +52,21 @@ pub(crate) fn effective(node: &NodeContext, name: &str, stored: &Credentials) ->
         Some((*mechanism, credential.clone()))
     });
     effective.collect()
+}
+
+/// Whether `proved` is among the [`effective`] credentials. It copies none.
+pub(super) fn has_proved(
+    node: &NodeContext,
+    name: &str,
+    stored: &Credentials,
+    proved: Proved,
+) -> bool {
+    let own = (node.security.logins.configured.get()).and_then(|users| users.get(name));
+    let of_settings = own.filter(|_| stored.values().any(is_marked));
+    let mut credentials = stored
+        .values()
+        .chain(of_settings.into_iter().flat_map(Credentials::values));
+    credentials.any(|credential| Proved::of(&credential.stored_key) == proved)
 }
 
 fn derive(mechanism: ScramMechanism, password: &Secret, salt: &[u8]) -> ScramCredential {

@@ -1,22 +1,11 @@
 //! When a login ends, for any protocol.
 
-use super::{Identity, accounts};
+use super::{Ending, Identity, accounts};
 use crate::security::audit::{self, Outcome};
 use crate::{Caller, NodeContext, RequestContext};
 use laminarmq_broker_node::base::env::pause;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Why a login that was valid has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Ending {
-    #[error(
-        "the login has expired; log in again, with a current token or certificate if it needs one"
-    )]
-    Expired,
-    #[error("the user was deleted")]
-    Deleted,
-}
 
 impl Ending {
     /// Audits that it has closed a connection or stopped a request.
@@ -24,6 +13,7 @@ impl Ending {
         let detail = match self {
             Self::Expired => "expired",
             Self::Deleted => "user deleted",
+            Self::PasswordReplaced => "password replaced",
         };
         audit::record_login(RequestContext::new(node, caller), Outcome::Ended, detail);
     }
@@ -35,7 +25,7 @@ impl Identity {
         if self.remaining(node.env.now_ms()) == Some(Duration::ZERO) {
             return Some(Ending::Expired);
         }
-        (!accounts::exists(&node.image().security().users, self)).then_some(Ending::Deleted)
+        accounts::ending(node, self)
     }
 
     /// Waits until it has an [ending](Self::ending).
@@ -46,21 +36,24 @@ impl Identity {
             }
             match self.remaining(node.env.now_ms()) {
                 Some(remaining) => pause(remaining).await,
-                None => deleted(node, self).await,
+                None => return revoked(node, self).await,
             }
         }
     }
 }
 
-/// Waits until the account of `identity` is deleted. A new one with the same name is another account.
-pub async fn deleted(node: &NodeContext, identity: &Identity) {
+/// Waits until the account of `identity` is deleted, or its password is replaced. A new one with the same name is another account.
+pub async fn revoked(node: &NodeContext, identity: &Identity) -> Ending {
     let mut changes = node.security.logins.users_changed.subscribe();
-    while accounts::exists(&node.image().security().users, identity) {
+    loop {
+        if let Some(ending) = accounts::ending(node, identity) {
+            return ending;
+        }
         (changes.changed().await).expect("the node has the sender");
     }
 }
 
-/// Wakes the callers of [`deleted`] when users change.
+/// Wakes the callers of [`revoked`] when users change.
 pub async fn watch_users(node: Arc<NodeContext>) {
     let mut image = node.image.clone();
     let mut known = Arc::default();

@@ -19,10 +19,33 @@ pub struct Identity {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Validity {
-    /// While the user with this number, or the operator's node, exists.
-    Account(Option<u64>),
+    /// While the user with this number, or the operator's node, exists. A user must also keep the credential that was proved.
+    Account(Option<u64>, Proved),
     /// Until this time, in milliseconds since the epoch.
     Until(i64),
+}
+
+/// Why a login that was valid has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Ending {
+    #[error(
+        "the login has expired; log in again, with a current token or certificate if it needs one"
+    )]
+    Expired,
+    #[error("the user was deleted")]
+    Deleted,
+    #[error("the password of the user was replaced; log in with the new one")]
+    PasswordReplaced,
+}
+
+/// Identifies a credential by the start of its stored key, which depends on the password and on the salt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Proved(Option<[u8; 8]>);
+
+impl Proved {
+    pub(crate) fn of(stored_key: &[u8]) -> Self {
+        Self(stored_key.first_chunk().copied())
+    }
 }
 
 impl Identity {

@@ -158,7 +158,9 @@ fn verify_key(
         .iter()
         .find(|credential| credential.has_client_key(key));
     let identity = accounts::identity(node, user, proved.ok_or_else(gone)?)?;
-    if account.is_some() && identity.validity != Validity::Account(account) {
+    if account.is_some()
+        && !matches!(identity.validity, Validity::Account(number, _) if number == account)
+    {
         return Err(gone());
     }
     Ok(identity)

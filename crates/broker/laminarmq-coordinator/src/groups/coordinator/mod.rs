@@ -15,6 +15,7 @@ use super::abandoned::Abandoned;
 use super::catalog::Catalog;
 use super::consumer_group::ConsumerGroup;
 use super::group::Group;
+use super::record::LogStarts;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
 use super::state::State;
 use super::state_machine::GroupStep;
@@ -62,6 +63,7 @@ pub struct Coordinator<R> {
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
     pub(crate) abandoned: Abandoned,
+    log_starts: Arc<LogStarts>,
     rejections: Rejections,
     /// When a consumer with the name of a share group is logged again.
     pub(crate) next_name_warning: Duration,
@@ -88,6 +90,7 @@ impl<R> Coordinator<R> {
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
             abandoned: Abandoned::default(),
+            log_starts: Arc::default(),
             rejections: Rejections::default(),
             next_name_warning: Duration::ZERO,
             participation: Participation::default(),

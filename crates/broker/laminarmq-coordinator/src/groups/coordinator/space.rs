@@ -103,6 +103,8 @@ impl<R> Coordinator<R> {
             return;
         }
         self.rejections.next_warning = now.mono.saturating_add(WARNING_INTERVAL);
+        // Idle groups may be able to go.
+        self.expiry_due = self.expiry_due.min(now.mono);
         tracing::warn!(
             group,
             groups = self.state.len(),

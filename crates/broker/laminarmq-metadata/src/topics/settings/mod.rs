@@ -121,6 +121,7 @@ impl TopicSettings {
                 bytes: None,
                 segment_age_ms: Some(limits::SEGMENT_AGE_DEFAULT_MS),
                 is_suspended: false,
+                rolls_without_append: false,
                 fitted_segment_bytes: None,
                 local: LocalRetention::default(),
             },
@@ -216,6 +217,7 @@ impl TopicSettings {
                 age_ms.min(self.compaction.max_lag_ms)
             });
             retention.segment_age_ms = Some(age_ms);
+            retention.rolls_without_append = self.compaction.max_lag_ms < i64::MAX.unsigned_abs();
         }
         let fit = |bytes: u64| {
             (bytes / limits::SEGMENTS_PER_RETENTION).max(limits::FITTED_SEGMENT_BYTES_MIN)

@@ -41,6 +41,7 @@ fn settings_override_the_defaults() {
             segment_age_ms: Some(7000),
             is_suspended: false,
             fitted_segment_bytes: None,
+            rolls_without_append: false,
             local: LocalRetention::default(),
         },
         cleanup: CleanupPolicy::DeleteCompact,

@@ -7,7 +7,6 @@ use laminarmq_admin::acls::{
 };
 use laminarmq_admin::quotas::{Entity, Name, Quota};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
 
 use super::Document;
 use crate::acl::rule::principal_argument;
@@ -27,10 +26,7 @@ pub(super) fn add(document: &mut Document, state: &State) -> Result<(), Failure>
             Some(user) => {
                 by_user.entry(user).or_default().insert(acl.clone());
             }
-            None => output::warn(format_args!(
-                "the ACL to {} is left out: a file cannot declare it",
-                acl.text()
-            )),
+            None => document.omit(format_args!("the ACL to {}", acl.text())),
         }
     }
     let mut variables = BTreeSet::new();
@@ -49,9 +45,7 @@ pub(super) fn add(document: &mut Document, state: &State) -> Result<(), Failure>
     }
     for (entity, quota) in &quotas {
         if !is_expressible_entity(entity) {
-            output::warn(format_args!(
-                "the quota of {entity} is left out: a file cannot declare it"
-            ));
+            document.omit(format_args!("the quota of {entity}"));
             continue;
         }
         document.header("[[quotas]]");
@@ -156,10 +150,7 @@ fn add_limits(document: &mut Document, prefix: &str, quota: &Quota) {
             Some(limit) => {
                 document.set_typed(&format!("{prefix}{}", limit.flag), &(limit.print)(*value));
             }
-            None => output::warn(format_args!(
-                "the limit {name} of {} is left out: a file cannot declare it",
-                quota.entity
-            )),
+            None => document.omit(format_args!("the limit {name} of {}", quota.entity)),
         }
     }
 }

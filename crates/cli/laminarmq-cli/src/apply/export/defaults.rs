@@ -1,10 +1,9 @@
-//! The configs that topics have from the defaults of their cluster, which an export lacks.
+//! The configs that topics have from the defaults of their cluster.
 
 use std::collections::BTreeMap;
 
 use laminarmq_admin::{Admin, ClientError, Resource};
 use laminarmq_control::queues::configs::LETTER_HEADER_BYTES_MAX;
-use laminarmq_text::output::{self, human};
 
 use crate::apply::state::State;
 use crate::topic::typed_setting::readable;
@@ -53,7 +52,7 @@ impl InEffect {
     }
 
     /// The config and its value, if they keep the records of the topic for longer than a new cluster would.
-    fn keeping(&self, topic: &str) -> Option<(&'static str, &str)> {
+    pub(super) fn keeping(&self, topic: &str) -> Option<(&'static str, &str)> {
         let cleanup = self.get(topic, CLEANUP)?;
         if !cleanup.contains("delete") {
             return Some((CLEANUP, cleanup));
@@ -61,34 +60,5 @@ impl InEffect {
         let retention = self.get(topic, RETENTION_MS)?;
         let ms: i64 = retention.parse().ok()?;
         (!(0..=USUAL_RETENTION_MS).contains(&ms)).then_some((RETENTION_MS, retention))
-    }
-
-    pub(super) fn warn_of_earlier_expiry(&self, state: &State) {
-        let mut by_default = BTreeMap::<(&str, &str), Vec<&str>>::new();
-        for (topic, chosen) in &state.chosen {
-            if let Some((config, value)) = self.keeping(topic)
-                && !chosen.configs.contains_key(config)
-                && !state.is_queue(topic)
-            {
-                by_default
-                    .entry((config, value))
-                    .or_default()
-                    .push(topic.as_str());
-            }
-        }
-        for ((config, value), topics) in by_default {
-            let key = if config == RETENTION_MS {
-                "retention"
-            } else {
-                config
-            };
-            output::warn(format_args!(
-                "the export lacks the default {key} = \"{}\" of {}, such as `{}`, and another cluster may delete records after 7 days; \
-                 add that line to each, or give the other cluster the same default",
-                readable(config, value),
-                human::plural(topics.len() as u64, "topic"),
-                topics[0]
-            ));
-        }
     }
 }

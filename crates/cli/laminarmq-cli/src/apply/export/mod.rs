@@ -5,12 +5,14 @@ mod defaults;
 mod schedules;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use laminarmq_admin::acls::{self, Operation, TOPIC, WILDCARD};
-use laminarmq_admin::{Admin, Topic};
+use laminarmq_admin::{Admin, Consent, Doubt, Topic};
+use laminarmq_client::Client;
 use laminarmq_control::chosen::Chosen;
 use laminarmq_control::queues::NewQueue;
 use laminarmq_control::queues::configs::ENABLE;
@@ -28,6 +30,7 @@ use crate::queues::create::SettingArgs;
 use crate::registry::{Registry, RegistryArgs};
 use crate::topic::typed_setting::readable;
 use crate::topic_config::RETENTION_MS;
+use crate::transfer::schemas::may_have_own_schemas;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -47,6 +50,9 @@ pub(crate) struct ExportArgs {
     /// Also write the latest schemas of the topics into this directory; save the output in the current one
     #[arg(long, value_name = "DIR")]
     schemas: Option<PathBuf>,
+    /// Leave out what a file cannot declare, and the topics that you may not describe
+    #[arg(long)]
+    allow_partial: bool,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -55,14 +61,25 @@ pub(crate) struct ExportArgs {
 
 /// TOML whose tables and keys keep the order in which they are added.
 #[derive(Default)]
-struct Document(String);
+struct Document {
+    text: String,
+    /// What the cluster has and the text lacks.
+    omissions: Vec<String>,
+}
 
 impl Document {
+    /// `what` cannot be declared.
+    fn omit(&mut self, what: impl Display) {
+        self.omissions.push(format!(
+            "{what} is left out, because a file cannot declare it"
+        ));
+    }
+
     fn header(&mut self, header: &str) {
-        if !self.0.is_empty() {
-            self.0.push('\n');
+        if !self.text.is_empty() {
+            self.text.push('\n');
         }
-        self.0.push_str(&format!("{header}\n"));
+        self.text.push_str(&format!("{header}\n"));
     }
 
     fn table(&mut self, section: &str, name: &str) {
@@ -71,7 +88,7 @@ impl Document {
 
     /// `key` is written as it is.
     fn set(&mut self, key: &str, value: impl Into<Value>) {
-        self.0.push_str(&format!("{key} = {}\n", value.into()));
+        self.text.push_str(&format!("{key} = {}\n", value.into()));
     }
 
     /// Numbers and booleans get no quotes.
@@ -97,16 +114,19 @@ fn quoted(key: &str) -> String {
 pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let state = State::read(&client).await?;
-    warn_of_hidden_topics(&client, &state).await;
+    let mut document = Document::default();
+    if may_hide_topics(&client, &state).await {
+        document.omissions.push(String::from(
+            "the export lacks the topics that you may not describe",
+        ));
+    }
     let in_effect = InEffect::read(&client, &state).await?;
-    in_effect.warn_of_earlier_expiry(&state);
     let mut schemas = BTreeMap::new();
     if args.schemas.is_some() {
         let mut registry = args.registry.connect(&args.brokers).await?;
         schemas = registry.on_any_node(Registry::latest_versions)?;
     }
     let flags = Flags::<SettingArgs>::default();
-    let mut document = Document::default();
     let mut stems = BTreeSet::new();
     let mut topics = Vec::from_iter(state.topics.values());
     topics.sort_by_key(|topic| state.is_queue(&topic.name));
@@ -121,7 +141,15 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
             Failure::failed(format_args!("you may not describe the configs of `{name}`"))
                 .hint("an export needs the right describe-configs on all topics, and on the groups of queues")
         })?;
-        let keys = keys(topic, chosen, is_queue.then_some(&flags));
+        let mut chosen = chosen.clone();
+        // Another cluster may have defaults that delete earlier.
+        if let Some((config, value)) = in_effect.keeping(name).filter(|_| !is_queue) {
+            chosen
+                .configs
+                .entry(config.to_owned())
+                .or_insert_with(|| value.to_owned());
+        }
+        let keys = keys(&mut document, topic, &chosen, is_queue.then_some(&flags));
         let subjects = SCHEMAS.map(|(_, ending)| format!("{name}{ending}"));
         let has_schema = subjects.iter().any(|subject| schemas.contains_key(subject));
         if let Some(source) = state.source_of(name)
@@ -142,29 +170,53 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     }
     access::add(&mut document, &state)?;
     if let Some(subject) = schemas.keys().next() {
-        output::warn(format_args!(
-            "subjects that belong to no topic or have references are left out, such as `{subject}`; `laminarmq schema copy` copies all"
+        document.omissions.push(format!(
+            "subjects that belong to no topic or have references are left out, such as `{subject}`, but `laminarmq schema copy` copies all"
         ));
     }
+    check_complete(args, &client, &state, &document).await?;
     let mut out = Out::stdout();
-    out.bytes(document.0.as_bytes())?;
+    out.bytes(document.text.as_bytes())?;
     out.flush()
 }
 
-/// A list of topics does not say whether it is complete.
-async fn warn_of_hidden_topics(admin: &Admin, state: &State) {
-    if state.has_control
-        && let Ok(decision) =
-            acls::explain(admin, question(Operation::Describe, TOPIC, WILDCARD)).await
-        && decision.is_enforced
-        && !decision.is_allowed
-    {
-        output::warn("the export lacks the topics that you may not describe");
+/// Fails if the `document` lacks something that the cluster has, unless the user accepts that.
+async fn check_complete(
+    args: &ExportArgs,
+    client: &Client,
+    state: &State,
+    document: &Document,
+) -> Result<(), Failure> {
+    if args.schemas.is_none() && may_have_own_schemas(client).await? {
+        let doubt = Doubt::new("the export lacks the schemas", Consent::AllowPartial);
+        output::resolve(doubt.remedy("add --schemas DIR"), args.allow_partial)?;
     }
+    if state.schedules.values().any(|all| !all.is_empty()) {
+        output::note(
+            "the declared schedules run wherever the export is applied, also those that are paused here",
+        );
+    }
+    for omission in &document.omissions {
+        output::resolve(
+            Doubt::new(omission, Consent::AllowPartial),
+            args.allow_partial,
+        )?;
+    }
+    Ok(())
+}
+
+/// A list of topics does not say whether it is complete.
+async fn may_hide_topics(admin: &Admin, state: &State) -> bool {
+    let asking = acls::explain(admin, question(Operation::Describe, TOPIC, WILDCARD));
+    state.has_control
+        && asking
+            .await
+            .is_ok_and(|decision| decision.is_enforced && !decision.is_allowed)
 }
 
 /// `flags` are given for a queue.
 fn keys(
+    document: &mut Document,
     topic: &Topic,
     chosen: &Chosen,
     flags: Option<&Flags<SettingArgs>>,
@@ -186,17 +238,13 @@ fn keys(
             keys.extend(value.map(|value| (key.to_owned(), readable(config, &value))));
         }
         for config in of_group.keys() {
-            output::warn(format_args!(
-                "the config {config} of the group `{name}` is left out: a file cannot declare it"
-            ));
+            document.omit(format_args!("the config {config} of the group `{name}`"));
         }
     }
     configs.remove(ENABLE);
     for (config, value) in configs {
         if !is_managed(&config) {
-            output::warn(format_args!(
-                "the config {config} of `{name}` is left out: a file cannot declare it"
-            ));
+            document.omit(format_args!("the config {config} of `{name}`"));
         } else if config == RETENTION_MS {
             keys.push(("retention".to_owned(), readable(&config, &value)));
         } else {

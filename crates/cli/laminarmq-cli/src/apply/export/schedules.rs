@@ -2,7 +2,6 @@
 
 use laminarmq_control::queues::schedules::ScheduleDescription;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output;
 
 use super::{Document, quoted};
 use crate::apply::file::schedules::{KEY, inexpressible_header};
@@ -30,8 +29,8 @@ fn add_one(document: &mut Document, section: &str, description: &ScheduleDescrip
     let ScheduleDescription { queue, name, .. } = description;
     let spec = &description.schedule.spec;
     if let Some(header) = inexpressible_header(spec) {
-        return output::warn(format_args!(
-            "the schedule `{name}` of `{queue}` is left out: a file cannot declare its header `{header}`"
+        return document.omit(format_args!(
+            "the schedule `{name}` of `{queue}` with its header `{header}`"
         ));
     }
     document.table(section, name);

@@ -28,29 +28,41 @@ const QUOTA: &str = "quota";
 pub(in crate::apply) struct Role {
     pub(in crate::apply) key: &'static str,
     pub(in crate::apply) resource_type: i8,
-    produces: bool,
+    purpose: Purpose,
 }
 
-pub(in crate::apply) const ROLES: [Role; 4] = [
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Produce,
+    Consume,
+    Inspect,
+}
+
+pub(in crate::apply) const ROLES: [Role; 5] = [
     Role {
         key: "produce",
         resource_type: TOPIC,
-        produces: true,
+        purpose: Purpose::Produce,
     },
     Role {
         key: "consume",
         resource_type: TOPIC,
-        produces: false,
+        purpose: Purpose::Consume,
+    },
+    Role {
+        key: "inspect",
+        resource_type: TOPIC,
+        purpose: Purpose::Inspect,
     },
     Role {
         key: "groups",
         resource_type: GROUP,
-        produces: false,
+        purpose: Purpose::Consume,
     },
     Role {
         key: "transactional-ids",
         resource_type: TRANSACTIONAL_ID,
-        produces: true,
+        purpose: Purpose::Produce,
     },
 ];
 
@@ -62,8 +74,9 @@ impl Role {
             .filter(|prefix| !prefix.is_empty());
         let selection = Selection {
             users: vec![user.to_owned()],
-            produce: self.produces,
-            consume: !self.produces,
+            produce: self.purpose == Purpose::Produce,
+            consume: self.purpose == Purpose::Consume,
+            inspect: self.purpose == Purpose::Inspect,
             patterns: vec![Pattern {
                 resource_type: self.resource_type,
                 name: prefix.unwrap_or(name).to_owned(),
@@ -91,7 +104,7 @@ pub(in crate::apply) fn is_expressible(acl: &Acl) -> bool {
         && (resource_type != CLUSTER || is_cluster)
         && (resource_type != TOPIC || is_topic)
         && Operation::all().any(exists)
-        && rule::parse_host(&acl.host).is_ok_and(|host| host == acl.host)
+        && rule::parse_host(&acl.host).is_ok_and(|host| acl.has_host(&host))
 }
 
 /// The same for the owner of a quota.

@@ -1,6 +1,6 @@
 //! Finds and parses the TOML files. Each key keeps its file and line, and each value becomes the text of the equivalent flag.
 
-use std::ffi::OsStr;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Display};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -15,6 +15,17 @@ use crate::values::suggest;
 
 /// A larger file was probably named by mistake.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// Bounds the search below a directory, whose links may form a cycle.
+const SEARCHED_ENTRIES_MAX: usize = 100_000;
+/// The tables in which other programs have the configs of a topic.
+const CONFIG_TABLES: [&str; 6] = [
+    "config",
+    "configs",
+    "configuration",
+    "options",
+    "properties",
+    "settings",
+];
 /// As a path, it stands for standard input.
 const STDIN: &str = "-";
 
@@ -149,6 +160,15 @@ impl Entry {
             let is_misplaced =
                 |leaf: &Self| is_key(&leaf.key) && !is_key(&format!("{}.{}", entry.key, leaf.key));
             let is_name = entry.is_header || leaves.iter().any(is_misplaced);
+            if CONFIG_TABLES.contains(&entry.name().as_str()) {
+                let failure = entry
+                    .place
+                    .error(format_args!("there is no table `{}`", entry.key));
+                return Err(failure.hint(format_args!(
+                    "put its keys directly into the table of `{}`",
+                    self.key
+                )));
+            }
             if is_name && !inner.contains(&entry.key.as_str()) {
                 let mut name = format!("{}.{}", self.key, entry.key);
                 let mut last = entry;
@@ -172,24 +192,47 @@ pub(super) fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
             files.push(path.clone());
             continue;
         }
-        let mut found = Vec::new();
-        for entry in fs::read_dir(path).map_err(|error| unreadable(path, error))? {
-            let entry = entry.map_err(|error| unreadable(path, error))?;
-            // Editors and Kubernetes keep hidden copies there.
-            let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-            let file = entry.path();
-            let is_toml = |extension: &OsStr| extension.eq_ignore_ascii_case("toml");
-            if !is_hidden && file.extension().is_some_and(is_toml) {
-                found.push(file);
-            }
-        }
+        let mut found = visible_entries(path).map_err(|error| unreadable(path, error))?;
+        found.retain(|file| is_toml(file));
         if found.is_empty() {
             return Err(unreadable(path, "the directory has no file *.toml"));
         }
-        found.sort();
         files.append(&mut found);
     }
     Ok(files)
+}
+
+/// In the order of their names. Editors and Kubernetes keep hidden copies in a directory.
+fn visible_entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(b".") {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn is_toml(file: &Path) -> bool {
+    file.extension()
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
+}
+
+/// A file `*.toml` below one of the directories in `paths` that is not among the `read` ones. The nearest entries are searched first.
+pub(super) fn unread_file(paths: &[PathBuf], read: &[PathBuf]) -> Option<PathBuf> {
+    let read = BTreeSet::from_iter(read.iter().filter_map(|file| file.canonicalize().ok()));
+    let mut pending = VecDeque::from_iter(paths.iter().filter(|path| path.is_dir()).cloned());
+    for _ in 0..SEARCHED_ENTRIES_MAX {
+        let path = pending.pop_front()?;
+        if path.is_dir() {
+            pending.extend(visible_entries(&path).unwrap_or_default());
+        } else if is_toml(&path) && path.canonicalize().is_ok_and(|file| !read.contains(&file)) {
+            return Some(path);
+        }
+    }
+    None
 }
 
 fn unreadable(path: &Path, why: impl Display) -> Failure {

@@ -22,6 +22,8 @@ pub(super) struct Declared {
     /// With the queues.
     pub(super) topics: BTreeMap<String, DeclaredTopic>,
     pub(super) access: Access,
+    /// A file in a subdirectory of a given directory, which was not read.
+    pub(super) unread: Option<PathBuf>,
 }
 
 impl Declared {
@@ -29,8 +31,9 @@ impl Declared {
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
         let mut topics = Topics::default();
         let mut access = Access::default();
-        for file in document::files(paths)? {
-            for section in document::read(&file)? {
+        let files = document::files(paths)?;
+        for file in &files {
+            for section in document::read(file)? {
                 match section.name().as_str() {
                     name @ ("topics" | "queues") => {
                         for table in section.table()? {
@@ -49,7 +52,11 @@ impl Declared {
             }
         }
         let topics = topics.finish()?;
-        Ok(Self { topics, access })
+        Ok(Self {
+            topics,
+            access,
+            unread: document::unread_file(paths, &files),
+        })
     }
 
     pub(super) fn has_schemas(&self) -> bool {

@@ -142,7 +142,10 @@ impl Comparison<'_> {
     }
 
     fn acls(&mut self, present: &[Acl]) {
-        let wanted = self.declared.acls();
+        let mut wanted = self.declared.acls();
+        if !self.state.has_control {
+            wanted = wanted.into_iter().map(Acl::for_kafka).collect();
+        }
         let mut removed = Vec::new();
         for acl in present.iter().filter(|acl| !wanted.contains(*acl)) {
             let user = acl.user().unwrap_or_default();

@@ -8,6 +8,7 @@ mod caller;
 mod capacity;
 mod check;
 mod names;
+mod passwords;
 mod protected;
 mod schedules;
 mod schemas;
@@ -224,6 +225,22 @@ impl Plan {
         topics::compare(&mut plan, &state, declared);
         schedules::compare(&mut plan, &state, declared, options);
         access::compare(&mut plan, &state, &declared.access, &protected, options);
+        if !options.sets_passwords {
+            passwords::compare(&mut plan, &session.admin, &state, &declared.access).await;
+        }
+        if let Some(file) = &declared.unread {
+            let what = format!(
+                "{} is not read, because it is in a subdirectory",
+                file.display()
+            );
+            if options.prunes {
+                plan.conflicts.push(format!(
+                    "{what}, so --prune would remove what it declares; name that directory too, or name single files"
+                ));
+            } else {
+                plan.warnings.push(what);
+            }
+        }
         if let Some(registry) = &mut session.registry {
             schemas::compare(&mut plan, registry, declared, options);
         }
@@ -260,10 +277,5 @@ impl Plan {
 
 /// The message and the hint, for a list of conflicts.
 pub(super) fn reason(failure: impl Into<Failure>) -> String {
-    let mut text = String::new();
-    let failure: Failure = failure.into();
-    failure.tell(|what, hint| {
-        text = hint.map_or_else(|| what.to_owned(), |hint| format!("{what}: {hint}"));
-    });
-    text
+    failure.into().into_text()
 }

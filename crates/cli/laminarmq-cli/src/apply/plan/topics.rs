@@ -250,11 +250,11 @@ impl Comparison<'_> {
         if changes.is_empty() {
             return;
         }
+        let mut risk = None;
         for detail in details.iter().filter(|_| declared.queue.is_some()) {
             let before = detail.old.as_deref().unwrap_or("none");
             let effect = effect_on_jobs(&detail.key, before, detail.new.as_deref());
-            let warning = effect.map(|effect| format!("queue `{}`: {effect}", self.name));
-            self.plan.warnings.extend(warning);
+            risk = risk.or(effect);
         }
         let is_tiered = |configs: &Configs| {
             configs
@@ -277,6 +277,9 @@ impl Comparison<'_> {
             counted: None,
         };
         self.push(Verb::Alter, action, details);
+        if let Some(step) = self.plan.steps.last_mut() {
+            step.risk = risk;
+        }
     }
 }
 

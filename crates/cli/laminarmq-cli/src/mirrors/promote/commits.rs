@@ -7,7 +7,7 @@ use laminarmq_control::messages::ControlError;
 use laminarmq_control::mirrors::{
     CommittedTransaction, ITEMS_MAX, MirrorRequest, MirrorView, Phase,
 };
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 
 use super::late_records;
 use crate::gaps::Gaps;
@@ -101,9 +101,12 @@ impl Commits {
         }
         if let Some(newest) = refusals.first() {
             let count = human::plural(refusals.len() as u64, "transaction");
-            output::warn(format_args!(
-                "the commits of {count} are not copied, such as that of {newest}; {TRANSACTIONS_ADVICE}"
-            ));
+            output::warn(
+                Harmless::Decided,
+                format_args!(
+                    "the commits of {count} are not copied, such as that of {newest}; {TRANSACTIONS_ADVICE}"
+                ),
+            );
         }
         Ok(())
     }

@@ -42,6 +42,7 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<(), Failure> {
     }
     let registry = args.mirror.schemas.importing_target(&target.client).await?;
     let mut warnings = general_warnings(args, &views);
+    warnings.extend(super::offsets::check_tried_groups(&target.client, &views, args.trials).await?);
     for view in &mut views {
         let described = patiently(async || steps::positions(&target, view).await).await?;
         if described

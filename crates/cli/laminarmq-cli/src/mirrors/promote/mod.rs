@@ -57,6 +57,8 @@ pub(crate) struct PromoteArgs {
     #[arg(long = "max-lag", hide = true)]
     _max_lag: Option<String>,
     #[command(flatten)]
+    trials: offsets::TrialArgs,
+    #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,

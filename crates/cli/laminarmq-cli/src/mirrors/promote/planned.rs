@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::commits::Commits;
 use super::hand_over::HandOver;
-use super::offsets::{commit_offsets, plan_groups, skip_deleted_jobs, stale_groups};
+use super::offsets::{TrialArgs, commit_offsets, plan_groups, skip_deleted_jobs};
 use super::source_state::{SourceState, ends_of};
 use super::steps::{self, incomplete};
 use super::{PromoteArgs, bounds, confirm_and_run};
@@ -101,6 +101,8 @@ impl Promotion<'_> {
             view.report.get_or_insert_default().lag_records = Some(gaps.lag);
             warnings.extend(gaps.warning(&view.topic));
         }
+        let trials = self.args.trials;
+        warnings.extend(plan_groups(mirror, &state, trials).await?.resolve(trials)?);
         warnings.extend(warnings_of_state(mirror, scan, &views, &state).await?);
         let commits = match views[..] {
             [] => Commits::Known(Vec::new()),
@@ -119,7 +121,7 @@ impl Promotion<'_> {
             };
             let state = copy_rest(mirror, &views, &state).await?;
             self.has_begun = true;
-            promote(mirror, &views, &self.earlier, &state, &commits).await
+            promote(mirror, &views, &self.earlier, &state, &commits, trials).await
         };
         confirm_and_run(args, &views, &warnings, Box::pin(promotion)).await
     }
@@ -149,8 +151,6 @@ async fn warnings_of_state(
     state: &SourceState,
 ) -> Result<BTreeSet<String>, Hold> {
     let mut warnings = omissions(mirror, scan, views).await;
-    warnings.extend(plan_groups(mirror, state).await?.warnings);
-    warnings.extend(stale_groups(mirror, state).await?);
     warnings.extend(state.warnings.iter().cloned());
     if let Some(schemas) = &mirror.schemas
         && schemas.is_importing().await?
@@ -242,11 +242,12 @@ async fn promote(
     earlier: &[MirrorView],
     state: &SourceState,
     commits: &Commits,
+    trials: TrialArgs,
 ) -> Result<(), Failure> {
     let target = &mirror.target;
     let promotion = async {
         steps::enter(target, views, Phase::Promoting).await?;
-        patiently(async || commit_offsets(mirror, state).await).await?;
+        patiently(async || commit_offsets(mirror, state, trials).await).await?;
         let mut known = shares::Known::default();
         check(&patiently(async || Box::pin(shares::follow(mirror, &mut known)).await).await?)?;
         patiently(async || skip_deleted_jobs(mirror, state).await).await?;

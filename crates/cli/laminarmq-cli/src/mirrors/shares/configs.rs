@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, stream};
-use laminarmq_client::{Client, ClientError, Missing, Resource, SettingChange, SettingSource};
+use laminarmq_client::{Missing, Resource, SettingChange};
 use laminarmq_control::mirrors::Remark;
 use laminarmq_control::queues::DEAD_LETTER_PREFIX;
 use laminarmq_control::queues::configs::DEAD_LETTER_TOPIC;
@@ -13,23 +13,7 @@ use crate::mirrors::configs::{alter_each, rejection};
 use crate::mirrors::context::Mirror;
 use crate::mirrors::hold::Hold;
 use crate::mirrors::limits::QUERIES_AT_ONCE;
-use crate::topic_config::Configs;
-
-/// Those that are set for the group.
-pub(in crate::mirrors) async fn set_configs(
-    client: &Client,
-    group: &str,
-) -> Result<Configs, ClientError> {
-    let settings = client
-        .settings(Resource::Group(group))
-        .await?
-        .into_iter()
-        .flatten();
-    let set = settings.filter(|setting| setting.source == SettingSource::Group);
-    Ok(set
-        .filter_map(|setting| Some((setting.name, setting.value?)))
-        .collect())
-}
+use crate::transfer::queue_parts::group_configs;
 
 pub(in crate::mirrors) async fn follow_configs(mirror: &Mirror) -> Result<Vec<Remark>, Hold> {
     let scope = Scope::of(mirror);
@@ -45,8 +29,8 @@ pub(in crate::mirrors) async fn follow_configs(mirror: &Mirror) -> Result<Vec<Re
 
 async fn follow_group(mirror: &Mirror, group: &str) -> Result<Vec<Remark>, Hold> {
     let target = &mirror.target.client;
-    let wanted = set_configs(&mirror.source.client, group).await?;
-    let present = set_configs(target, group).await?;
+    let wanted = group_configs(&mirror.source.client, group).await?;
+    let present = group_configs(target, group).await?;
     let differing = wanted
         .iter()
         .filter(|(name, value)| present.get(*name) != Some(value));

@@ -16,7 +16,7 @@ use super::groups;
 use super::hold::Hold;
 use super::limits::QUERIES_AT_ONCE;
 use super::selection::Selection;
-pub(super) use configs::{follow_configs, set_configs};
+pub(super) use configs::follow_configs;
 pub(super) use ledgers::describe;
 pub(super) use starts::starts_of;
 pub(super) use work::{Work, work_in};

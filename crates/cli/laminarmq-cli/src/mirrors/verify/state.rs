@@ -76,9 +76,11 @@ pub(super) async fn compare(
     let of_source = groups::list(&source.client).await?;
     let is_mirrored = |topic: &str| comparison.scope.topics.contains(topic);
     let is_in_source = |group: &str, _: &str, _| of_source.contains_key(group);
-    findings
-        .notes
-        .extend(groups::own_offsets(&target.client, groups, is_mirrored, is_in_source).await?);
+    findings.notes.extend(groups::about_own_offsets(
+        groups::own_offsets(&target.client, groups, is_mirrored, is_in_source)
+            .await?
+            .keys(),
+    ));
     for topic in &comparison.scope.topics {
         findings
             .notes
@@ -316,7 +318,7 @@ impl Comparison<'_> {
         facts: &mut Facts,
     ) -> Result<(), ClientError> {
         for group in BTreeSet::from_iter(starts.keys().chain(&self.scope.queues)) {
-            let mut configs = shares::set_configs(client, group).await?;
+            let mut configs = crate::transfer::queue_parts::group_configs(client, group).await?;
             if self.scope.queues.contains(group) {
                 configs.extend(
                     configs_of(client, group)

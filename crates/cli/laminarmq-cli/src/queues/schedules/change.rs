@@ -6,7 +6,7 @@ use laminarmq_control::queues::schedules::{Pause, ScheduleAction, ScheduleChange
 use laminarmq_control::queues::{JobId, QueueAction, QueueError};
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -258,7 +258,7 @@ fn print_change(
     }
     out.flush()?;
     if let Some(problem) = &description.problem {
-        output::warn(format_args!("{subject}: {problem}"));
+        output::warn(Harmless::Found, format_args!("{subject}: {problem}"));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use laminarmq_admin::queues::schedules;
 use laminarmq_control::queues::schedules::{Pause, ScheduleDescription};
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::output::{self, Harmless, Out, human};
 
 use super::view;
 use crate::gaps::Gaps;
@@ -88,6 +88,9 @@ fn warn_of_obstacles(schedules: &[ScheduleDescription]) {
             [name] => format!("schedule `{name}`"),
             _ => human::plural(names.len() as u64, "schedule"),
         };
-        output::warn(format_args!("{subject} of queue `{queue}`: {cause}"));
+        output::warn(
+            Harmless::Found,
+            format_args!("{subject} of queue `{queue}`: {cause}"),
+        );
     }
 }

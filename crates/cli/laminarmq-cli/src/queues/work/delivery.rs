@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use laminarmq_client::clock;
 use laminarmq_control::queues::{Outcome, QueueAction, QueueError, Verdict};
-use laminarmq_text::output;
 use laminarmq_text::output::closed_pipe::is_output_closed;
+use laminarmq_text::output::{self, Harmless};
 
 use super::program::Process;
 use super::stderr::Relay;
@@ -113,10 +113,13 @@ impl Delivery {
                 () = clock::pause(STOP_CHECK_INTERVAL) => {}
             }
             if process.was_stopped() {
-                output::warn(format_args!(
-                    "{}: the command is stopped and holds its job; a command cannot read from the terminal, as for a password",
-                    self.label
-                ));
+                output::warn(
+                    Harmless::Retried,
+                    format_args!(
+                        "{}: the command is stopped and holds its job; a command cannot read from the terminal, as for a password",
+                        self.label
+                    ),
+                );
             }
         }
     }
@@ -127,10 +130,10 @@ impl Delivery {
         let Err(error) = self.acknowledge(ending).await else {
             return Some(outcome);
         };
-        output::warn(format_args!(
-            "{}: its outcome is not confirmed: {error}",
-            self.label
-        ));
+        output::warn(
+            Harmless::Retried,
+            format_args!("{}: its outcome is not confirmed: {error}", self.label),
+        );
         None
     }
 
@@ -147,10 +150,10 @@ impl Delivery {
             _ => (Outcome::Release { delay_ms: None }, "failed"),
         };
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-        output::warn(format_args!(
-            "{}: the command {verb} ({status})",
-            self.label
-        ));
+        output::warn(
+            Harmless::Retried,
+            format_args!("{}: the command {verb} ({status})", self.label),
+        );
         Ending {
             outcome,
             reason: Some(status),
@@ -170,10 +173,13 @@ impl Delivery {
             if let Err(error) = self.acknowledge(extension.into()).await
                 && !error.is_transient()
             {
-                output::warn(format_args!(
-                    "{}: its command continues without a lease: {error}",
-                    self.label
-                ));
+                output::warn(
+                    Harmless::Retried,
+                    format_args!(
+                        "{}: its command continues without a lease: {error}",
+                        self.label
+                    ),
+                );
                 break;
             }
         }

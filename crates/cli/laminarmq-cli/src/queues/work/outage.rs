@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use laminarmq_control::queues::QueueError;
-use laminarmq_text::output::{self, human};
+use laminarmq_text::output::{self, Harmless, human};
 
 use crate::queues::client::Retries;
 use crate::queues::target::Queue;
@@ -38,11 +38,16 @@ impl Outage {
         let name = &queue.name;
         match error {
             // A job that is too large for a response. The broker has released it.
-            QueueError::Invalid(_) => output::warn(format_args!("queue `{name}`: {error}")),
+            QueueError::Invalid(_) => {
+                output::warn(Harmless::Retried, format_args!("queue `{name}`: {error}"));
+            }
             QueueError::Unavailable(_) | QueueError::Unconfirmed(_) | QueueError::Full(_) => {
                 if !self.is_reported && self.retries.elapsed() >= REPORTED_AFTER {
                     self.is_reported = true;
-                    output::warn(format_args!("waiting for queue `{name}`: {error}"));
+                    output::warn(
+                        Harmless::Retried,
+                        format_args!("waiting for queue `{name}`: {error}"),
+                    );
                 }
             }
             _ => {

@@ -253,7 +253,8 @@ async fn confirm_losses(
         yes: args.yes,
         dry_run: false,
     };
-    let decision = confirm.warn_and_ask(&losses::describe(&plan.losses), losses::CONFIG_QUESTION);
+    // Scripts for Kafka lower a retention in order to delete records, and have no flag for that.
+    let decision = confirm.warn_and_ask(&losses::describe_plan(&plan), losses::CONFIG_QUESTION);
     decision.finish("delete these records", out)?;
     if confirm.asks_of_losses() && !plan.losses.is_empty() {
         losses::check_unchanged(client, &plan).await?;

@@ -22,7 +22,8 @@ use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subjec
 use laminarmq_types::access::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
 use laminarmq_types::access::ResourceType::{Cluster, Group, Topic};
 use laminarmq_types::access::{Operation, PatternType, Permission};
-use serde_json::Value;
+use laminarmq_types::queues::schedules::{Missed, Overlap, ScheduleSpec, Timing};
+use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy)]
 enum Needs {
@@ -30,6 +31,8 @@ enum Needs {
     TopicAndGroup(Operation),
     /// The rights of a sender and of a worker.
     ToMoveJob,
+    /// Read on the topic, and Describe or Read on the group.
+    ToInspect,
     Login,
     /// No ACL allows it.
     NodeKey,
@@ -56,6 +59,8 @@ fn needs(request: &Request) -> Needs {
         | Request::Rebalance { .. }
         | Request::DiscardLost { .. }
         | Request::ConfirmTime
+        | Request::ConfirmNew
+        | Request::Passwords(_)
         | Request::Restore(_)
         | Request::Mirror(_)
         | Request::Backup(
@@ -66,28 +71,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Authority(AuthorityRequest::Rotate { .. } | AuthorityRequest::Activate { .. }) => {
             (Alter, Cluster)
         }
-        // What each needs before it looks at the queue. `tests/queues` tests the further rights.
-        Request::Queue(QueueRequest::On(_, action)) => match action {
-            QueueAction::Create(_) => (Operation::Create, Topic),
-            QueueAction::Find
-            | QueueAction::Partitioner
-            | QueueAction::Time
-            | QueueAction::Schedule(_, ScheduleAction::Describe)
-            | QueueAction::Alter(_) => (Describe, Topic),
-            QueueAction::Delete(_) => (Delete, Topic),
-            QueueAction::Redrive { .. }
-            | QueueAction::RedriveLetter(_)
-            | QueueAction::Schedule(..) => (Write, Topic),
-            QueueAction::Move(..) => return Needs::ToMoveJob,
-            QueueAction::Describe => return Needs::TopicAndGroup(Describe),
-            QueueAction::Wait { .. }
-            | QueueAction::Receive { .. }
-            | QueueAction::Peek { .. }
-            | QueueAction::Report(_)
-            | QueueAction::Job(..)
-            | QueueAction::PurgeBefore(..)
-            | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
-        },
+        Request::Queue(QueueRequest::On(_, action)) => return needs_for_queue(action),
         Request::Queue(QueueRequest::Receive { .. } | QueueRequest::Wait { .. }) => {
             return Needs::TopicAndGroup(Read);
         }
@@ -107,6 +91,33 @@ fn needs(request: &Request) -> Needs {
         | Request::Authority(AuthorityRequest::Key { .. } | AuthorityRequest::Progress { .. }) => {
             return Needs::NodeKey;
         }
+    })
+}
+
+/// What each needs before it looks at the queue. `tests/queues` tests the further rights.
+fn needs_for_queue(action: &QueueAction) -> Needs {
+    Needs::Right(match action {
+        QueueAction::Create(_) => (Operation::Create, Topic),
+        QueueAction::Find
+        | QueueAction::Partitioner
+        | QueueAction::Time
+        | QueueAction::Schedule(_, ScheduleAction::Describe)
+        | QueueAction::Alter(_) => (Describe, Topic),
+        QueueAction::Delete(_) => (Delete, Topic),
+        QueueAction::Redrive { .. } | QueueAction::RedriveLetter(_) | QueueAction::Schedule(..) => {
+            (Write, Topic)
+        }
+        QueueAction::Move(..) => return Needs::ToMoveJob,
+        QueueAction::Peek { .. } | QueueAction::Job(_, JobAction::Show) => {
+            return Needs::ToInspect;
+        }
+        QueueAction::Describe => return Needs::TopicAndGroup(Describe),
+        QueueAction::Wait { .. }
+        | QueueAction::Receive { .. }
+        | QueueAction::Report(_)
+        | QueueAction::Job(..)
+        | QueueAction::PurgeBefore(..)
+        | QueueAction::PurgeWith(_) => return Needs::TopicAndGroup(Read),
     })
 }
 
@@ -233,6 +244,14 @@ fn requests() -> Vec<Request> {
     ]
 }
 
+fn password_requests() -> Vec<Request> {
+    let candidate = json!({ "user": SECRET, "mechanism": 2, "stored_key": [1, 2, 3] });
+    let salts = json!({ "Salts": [SECRET] });
+    let comparison = json!({ "Compare": [candidate] });
+    let parse = |it| Request::Passwords(serde_json::from_value(it).unwrap());
+    vec![parse(salts), parse(comparison)]
+}
+
 fn disk_requests() -> Vec<Request> {
     vec![
         Request::Health,
@@ -242,6 +261,7 @@ fn disk_requests() -> Vec<Request> {
             fingerprint: 0,
         },
         Request::ConfirmTime,
+        Request::ConfirmNew,
         Request::DiscardLost {
             loss: None,
             topic: SECRET.to_owned(),
@@ -275,6 +295,15 @@ fn backup_and_mirror_requests() -> Vec<Request> {
 }
 
 fn queue_requests() -> Vec<Request> {
+    let spec = ScheduleSpec {
+        timing: Timing::Every {
+            interval_ms: 86_400_000,
+        },
+        value: "job".to_owned(),
+        headers: [].into(),
+        missed: Missed::Once,
+        overlap: Overlap::Skip,
+    };
     let actions = [
         QueueAction::Create(NewQueue::default()),
         QueueAction::Describe,
@@ -299,9 +328,11 @@ fn queue_requests() -> Vec<Request> {
         QueueAction::Report(Vec::new()),
         QueueAction::RedriveLetter("0-0".parse().expect("a job")),
         QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Cancel),
+        QueueAction::Job(JobSelector::SentAs("id".into()), JobAction::Show),
         QueueAction::Redrive { cursor: None },
         QueueAction::Move(JobSelector::At("0-0".parse().expect("a job")), 0),
         QueueAction::Schedule("nightly".into(), ScheduleAction::Describe),
+        QueueAction::Schedule("nightly".into(), ScheduleAction::Copy(Box::new(spec))),
         QueueAction::Schedule("nightly".into(), ScheduleAction::HandOver),
         QueueAction::Schedule("nightly".into(), ScheduleAction::Resume),
         QueueAction::Schedule("nightly".into(), ScheduleAction::Run),
@@ -383,6 +414,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
     let mut world = World::start().await;
     for request in [
         requests(),
+        password_requests(),
         disk_requests(),
         usage_requests().into(),
         backup_and_mirror_requests(),
@@ -397,6 +429,7 @@ async fn each_control_request_needs_a_login_and_its_right() {
             Needs::Right(right) => vec![right],
             Needs::TopicAndGroup(operation) => vec![(operation, Topic), (operation, Group)],
             Needs::ToMoveJob => vec![(Write, Topic), (Read, Topic), (Read, Group)],
+            Needs::ToInspect => vec![(Read, Topic), (Describe, Group)],
             Needs::Login => Vec::new(),
             Needs::NodeKey => {
                 assert!(
@@ -406,8 +439,16 @@ async fn each_control_request_needs_a_login_and_its_right() {
                 continue;
             }
         };
+        let inspects = matches!(needs(&request), Needs::ToInspect);
+        if inspects {
+            world.allow_only(&[(Read, Topic), (Read, Group)]).await;
+            assert_eq!(denial(&mut world.shop, &request).await, None, "{request:?}");
+        }
         for &right in &rights {
             world.deny_only(right).await;
+            if inspects && matches!(right, (_, Group)) {
+                world.add_acls(vec![deny((Read, Group), "*")]).await;
+            }
             let why = denial(&mut world.shop, &request).await;
             let missing = format!("User:shop lacks the right {:?} on {:?}:", right.0, right.1);
             assert!(

@@ -17,7 +17,7 @@ async fn a_waiting_worker_gets_no_job_after_it_has_lost_a_right() {
     ] {
         let mut world = World::start().await;
         world.allow_only(&[(Read, Group), (Read, Topic)]).await;
-        let mut worker = Worker::new(world.node.user("shop").await, SECRET, "a").await;
+        let mut worker = Worker::new(world.node.log_in("shop", "shop").await, SECRET, "a").await;
         worker.take(1).await;
         worker.start_waiting().await;
         world.allow_only(&[(Read, remaining)]).await;

@@ -1,4 +1,4 @@
-//! The end of a login: by time, or because its user is deleted.
+//! The end of a login: by time, because its password is replaced, or because its user is deleted.
 
 use super::*;
 use std::time::Duration;
@@ -78,7 +78,7 @@ async fn a_second_login_changes_neither_the_user_nor_the_mechanism() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deleting_a_user_closes_its_connections_on_all_nodes() {
+async fn new_password_or_deletion_closes_the_connections_of_a_user_on_all_nodes() {
     let nodes = Secured::trio(SaslPlaintext, |_| {}).await;
     let mut admin = nodes[0].admin().await;
     admin.set_password("shop", "old").await;
@@ -98,7 +98,8 @@ async fn deleting_a_user_closes_its_connections_on_all_nodes() {
 
     admin.set_password("shop", "new").await;
     for (node, client) in nodes.iter().zip(&mut clients) {
-        node.log_in("shop", "new").await;
+        assert!(client.receive_frame().await.is_none());
+        *client = node.log_in("shop", "new").await;
         assert!(is_served(client).await);
     }
     admin.delete_user("shop").await;

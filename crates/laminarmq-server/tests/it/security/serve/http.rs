@@ -95,7 +95,7 @@ async fn metrics_need_tls_a_login_and_the_right_to_describe_the_cluster() {
         "--cluster",
     ]);
     assert_eq!(get(&node, tls, "/metrics", user).await.0, 200);
-    node.ok(&["user", "delete", "prometheus", "--yes"]);
+    node.ok(&["user", "delete", "prometheus", "--keep-acls", "--yes"]);
     assert_eq!(get(&node, tls, "/metrics", user).await.0, 401);
 }
 

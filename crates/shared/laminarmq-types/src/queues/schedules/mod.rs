@@ -105,7 +105,7 @@ pub struct Author {
 #[serde(rename_all = "snake_case")]
 pub enum Pause {
     Requested,
-    /// Its queue is from a backup, and the original may still run.
+    /// Its queue is a copy or from a backup, and the original may still run.
     Restored,
     /// Its author has lost the right to write to the queue.
     Denied,

@@ -402,3 +402,31 @@ fn journal_continues_in_an_extended_file_instead_of_writing_zeros() {
     assert_eq!(lengths, [(512 << 10) + 512, (2 << 20) + 512]);
     assert_eq!([node.in_segments().len(), node.durable().len()], [1, 1101]);
 }
+
+#[test]
+fn erasure_removes_copies_only_after_their_checkpoint() {
+    let has_copy = |node: &Node, letter: u8| {
+        let files = node.dir.files.borrow();
+        let has_record = |bytes: &[u8]| bytes.windows(100).any(|it| it == [letter; 100]);
+        files.values().any(|file| has_record(&file.synced.borrow()))
+    };
+    let mut node = Node::with("abcd");
+    node.checkpoint();
+    node.write("ef");
+    assert!(has_copy(&node, b'c'), "a released part stays in its file");
+
+    node.journal.erase();
+    node.extend();
+    assert_eq!(b"ce".map(|it| has_copy(&node, it)), [false, true]);
+    assert_eq!(node.durable(), "abcdef");
+
+    let mut checkpoint = node.journal.take_checkpoint().unwrap();
+    node.write("g");
+    node.extend();
+    assert_eq!(node.durable(), "abcdefg");
+    while checkpoint.step(1).unwrap() {}
+    node.journal.release(Ok(())).unwrap();
+    node.extend();
+    assert_eq!(b"ef".map(|it| has_copy(&node, it)), [false; 2]);
+    assert_eq!(node.durable(), "abcdefg");
+}

@@ -1,6 +1,7 @@
 //! Session timeouts, LeaveGroup, crashes, deletion, and expiry of offsets.
 
 use super::*;
+use crate::groups::LogStarts;
 use crate::groups::test_catalog::TestCatalog;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -420,4 +421,58 @@ fn pending_commit_is_not_expired() {
     bench.commit_all();
     assert_eq!(bench.take_answer(commit), Answer::Commit(Ok(())));
     assert_eq!(bench.fetch("g"), Some(6));
+}
+
+fn keeping_offsets(state_bytes: u64) -> Bench {
+    Bench::with(CoordinatorConfig {
+        keeps_offsets_with_records: true,
+        state_bytes,
+        ..config()
+    })
+}
+
+fn start_log_at(bench: &mut Bench, offset: i64) {
+    let starts = LogStarts::from([(key(1, 0), offset)]);
+    bench.coordinator.set_log_starts(Arc::new(starts));
+}
+
+#[test]
+fn offset_stays_while_its_record_does_and_at_least_for_its_retention() {
+    let mut bench = keeping_offsets(GROUP_STATE_BYTES_MAX);
+    bench.commit("paused", -1, "", 5).unwrap();
+    bench.pass(30 * DAY);
+    assert_eq!(bench.fetch("paused"), Some(5), "the start is unknown");
+    start_log_at(&mut bench, 5);
+    bench.pass(30 * DAY);
+    assert_eq!(bench.fetch("paused"), Some(5));
+
+    bench.commit("recent", -1, "", 5).unwrap();
+    start_log_at(&mut bench, 6);
+    bench.pass(6 * DAY);
+    assert_eq!(
+        ["paused", "recent"].map(|group| bench.fetch(group)),
+        [None, Some(5)]
+    );
+}
+
+#[test]
+fn longest_idle_groups_make_room_but_only_beyond_their_retention() {
+    let mut bench = keeping_offsets(GROUP_STATE_BYTES_MAX);
+    bench.commit("g0", -1, "", 5).unwrap();
+    let group_bytes = bench.coordinator.memory().bytes;
+
+    let mut bench = keeping_offsets(group_bytes * 10 + 10);
+    let groups: Vec<String> = (0..10).map(|number| format!("g{number}")).collect();
+    let missing = |bench: &mut Bench| -> Vec<String> {
+        let missing = groups.iter().filter(|group| bench.fetch(group).is_none());
+        missing.cloned().collect()
+    };
+    for group in groups.iter().rev() {
+        bench.commit(group, -1, "", 5).unwrap();
+        bench.pass(DAY / 24);
+    }
+    bench.pass(6 * DAY);
+    assert_eq!(missing(&mut bench), [""; 0]);
+    bench.pass(30 * DAY);
+    assert_eq!(missing(&mut bench), ["g8", "g9"]);
 }

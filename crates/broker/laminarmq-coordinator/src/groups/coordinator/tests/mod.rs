@@ -36,6 +36,7 @@ pub(super) fn config() -> CoordinatorConfig {
         session_timeout_min: Duration::from_secs(6),
         session_timeout_max: Duration::from_secs(1800),
         offsets_retention: Duration::from_secs(7 * 24 * 3600),
+        keeps_offsets_with_records: false,
         state_bytes: GROUP_STATE_BYTES_MAX,
         ..CoordinatorConfig::default()
     }

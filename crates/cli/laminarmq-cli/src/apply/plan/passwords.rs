@@ -1,0 +1,49 @@
+//! Compares the passwords of existing users with the declared ones. Either of two different ones may be the one that has leaked, so
+//! `--set-passwords` decides.
+
+use laminarmq_admin::{Admin, users};
+
+use super::{Plan, reason};
+use crate::apply::file::access::Access;
+use crate::apply::state::State;
+
+pub(super) async fn compare(plan: &mut Plan, admin: &Admin, state: &State, declared: &Access) {
+    let Ok(present) = &state.users else {
+        return;
+    };
+    let mut passwords = Vec::new();
+    for (name, user) in declared
+        .users
+        .iter()
+        .filter(|(name, _)| present.contains_key(*name))
+    {
+        // A deployment may give the password only to the run that creates the user.
+        match user.password.as_ref().map(|source| source.read()) {
+            Some(Ok(password)) => passwords.push((name.as_str(), password)),
+            Some(Err(_)) => plan.warnings.push(format!(
+                "user `{name}` keeps its password, which is not compared, because the declared one cannot be read"
+            )),
+            None => {}
+        }
+    }
+    if passwords.is_empty() {
+        return;
+    }
+    let passwords = Vec::from_iter(passwords.iter().map(|(name, password)| (*name, password)));
+    let uncompared = match users::with_other_passwords(admin, &passwords).await {
+        Ok(Some(users)) => {
+            return plan.conflicts.extend(users.iter().map(|user| {
+                format!(
+                    "user `{user}` has another password than the declared one; to replace it, add --set-passwords, \
+                     or else declare the password that it has"
+                )
+            }));
+        }
+        Ok(None) => String::from("only laminarmq can compare them, from feature level 27 on"),
+        Err(error) if error.retriable() => return plan.conflicts.push(reason(error)),
+        Err(error) => reason(error),
+    };
+    plan.warnings.push(format!(
+        "existing users keep their passwords, which may differ from the declared ones: {uncompared}"
+    ));
+}
