@@ -24,6 +24,9 @@ def test_variables_of_kafka_are_applied_or_ignored_on_purpose(tmp_path):
         assert "--kafka-env=false" in node.log()
         node.start_with([*flags, "--kafka-env=false"], variables)
         node.ready()
+        node.stop()
+        node.start_with(flags, {**os.environ, "KAFKA_SASL_MECHANISM": "PLAIN", "KAFKA_PASSWORD": "of a client"})
+        node.ready()
 
 
 def test_empty_directory_beside_a_backup_fails_until_it_is_confirmed(tmp_path):

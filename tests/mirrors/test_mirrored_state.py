@@ -165,7 +165,7 @@ def test_group_that_was_tried_in_the_target_is_named_until_it_moves_in_the_sourc
         both.source.run("topic", "delete", "scratch")
         both.source.create("scratch")
         read_in(both.target, "g", 6)
-        both.await_problem("group `g` are not mirrored, because it has had members in the target")
+        both.await_problem("group `g` are not mirrored, because it has read further in the target")
         read_in(both.source, "g", 1)
         eventually("the group", lambda: committed(both.target, "g", "t").offset == 3)
         both.target.run("topic", "delete", "scratch")

@@ -53,6 +53,8 @@ def test_apply_does_not_choose_between_two_passwords(secured, tmp_path):
     assert "wrong password" not in secured.log() and not secured.audit_lines(claimed_user="declared")
     run_as(secured, ADMIN, "apply", str(file), "--set-passwords")
     run_as(secured, ADMIN, "apply", str(file), "--check")
+    password.unlink()
+    assert "cannot be compared" in run_as(secured, ADMIN, "apply", str(file), status=1).stderr
     assert secured.send("GET", "/v1/session", login=("declared", "the-first-password")).status == 401
 
 
@@ -65,6 +67,25 @@ def test_deletion_of_a_user_says_what_becomes_of_its_rights(secured):
     run_as(secured, ADMIN, "user", "delete", "anna", "--yes", "--delete-acls")
     secured.call("DELETE", "users/bert", delete_acls="false")
     assert [[permission.lower() for permission in acls_of(secured, name)] for name in ["anna", "bert"]] == [["deny"], ["allow"]]
+    run_as(secured, ADMIN, "user", "delete", "bert", "--yes", "--delete-acls")
+    assert acls_of(secured, "bert") == []
+
+
+def test_deletion_says_that_it_opens_a_topic(tmp_path):
+    with cluster(tmp_path, flags=["--acl-mode", "allow-if-none"], logins=True) as [node]:
+        user_with(node, "anna", ("read", "topic", "salaries"))
+        for words in [("user", "delete", "anna", "--delete-acls"), ("acl", "delete", "--principal", "anna")]:
+            assert "opens it to all users" in run_as(node, ADMIN, *words, "--dry-run").stdout
+
+
+def test_tombstone_finds_its_key_without_the_right_to_see_configs(secured):
+    login = user_with(secured, "eraser", ("read", "topic", "people"), ("write", "topic", "people"))
+    run_as(secured, ADMIN, "topic", "create", "people", "-p", "2", "-c", "cleanup.policy=compact")
+    for partition in "01":
+        run_as(secured, login, "produce", "people", "-k", "c7", "-p", partition, "--value", "address")
+    run_as(secured, login, "produce", "people", "-K", ":", "--null-empty", input="c7:\n")
+    lines = run_as(secured, login, "consume", "people", "-o", "start", "-e", "-f", "%S %p\n").stdout.splitlines()
+    assert {"-1 0", "-1 1"} <= set(lines)
 
 
 def test_right_that_can_never_match_is_rejected(secured):
@@ -72,6 +93,8 @@ def test_right_that_can_never_match_is_rejected(secured):
     declared = '[users.stars]\nproduce = ["*.events"]\n'
     assert "can never match" in run_as(secured, ADMIN, "apply", "-", input=declared, status=1).stderr
     assert "can never match" in run_as(secured, ADMIN, "acl", "create", *flags, status=1).stderr
+    denial = '[[acls]]\nprincipal = "stars"\noperation = "read"\ngroup = "pay*"\ndeny = true\n'
+    assert "use a prefix" in run_as(secured, ADMIN, "apply", "-", input=denial, status=1).stderr
     assert acls_of(secured, "stars") == []
 
 
@@ -83,7 +106,7 @@ def test_inspector_sees_jobs_and_changes_nothing(secured):
     peeked = secured.send("GET", "/v1/queues/mails/jobs", login=login).data["jobs"]
     assert [job["value"] for job in peeked] == ["hello"]
     run_as(secured, login, "queue", "describe", "mails")
-    run_as(secured, login, "queue", "show", "mails", "0-0")
+    run_as(secured, login, "queue", "job", "mails", "0-0")
     changes = [("cancel", "mails", "0-0"), ("purge", "mails", "--yes"), ("pause", "mails"), ("send", "mails", "--value", "x")]
     for command in changes:
         run_as(secured, login, "queue", *command, status=1)

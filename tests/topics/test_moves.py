@@ -2,12 +2,15 @@
 
 import contextlib
 import json
+import uuid
 
 import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from tests.harness.backups import Backup
 from tests.harness.clusters import cluster
-from tests.harness.mirrors import Pair
+from tests.harness.mirrors import Pair, pair
+from tests.harness.nodes import kafka_settings
 from tests.harness.queues import Queue
 from tests.harness.waiting import eventually
 
@@ -215,3 +218,100 @@ def test_promotion_does_not_keep_the_offsets_of_a_trial(tmp_path):
         both.promote("--rewind")
         assert target.run("consume", "orders", "-g", "billing", "-e").stdout.split() == ["2", "3"]
         assert target.run("consume", "orders", "-g", "trial", "-o", "start", "-e").stdout.split() == ["1", "2", "3"]
+
+
+def test_schemas_arrive_with_their_history_and_integers_name_none(tmp_path):
+    with pair(tmp_path) as both:
+        source, target = both.source, both.target
+        register(source, "salaries-value", "name", "cents")
+        register(source, "shared", "account", "cents")
+        source.run("schema", "config", "events-value", "--compatibility", "NONE")
+        for name in ["first", "second", "withdrawn"]:
+            register(source, "events-value", name, "n")
+        source.run("produce", "events", "--schema", "events-value", input='{"withdrawn":"x","n":1}')
+        source.send("DELETE", "/subjects/events-value/versions/3")
+        guid = uuid.UUID(source.send("GET", "/subjects/shared/versions/1").data["guid"])
+        producer = Producer(kafka_settings(source))
+        headers = [("__value_schema_id", b"\x01" + guid.bytes)]
+        producer.produce("events", key=(20_000_000).to_bytes(8), value=b"\x06A-7\x9e\x1f", headers=headers)
+        assert producer.flush(60) == 0
+        source.run("topic", "copy", "events", "events", "--to-brokers", target.kafka)
+        source.run("topic", "copy", "events", "renamed")
+        decoded = target.run("consume", "events", "-o", "start", "-e", "--decode").stdout.split()
+        assert sorted(decoded) == [PAYMENT, '{"withdrawn":"x","n":1}']
+        assert target.send("GET", "/subjects").data == ["events-value", "shared"]
+        for node, subject in [(target, "events-value"), (source, "renamed-value")]:
+            assert "second" in node.send("GET", f"/subjects/{subject}/versions/latest").data["schema"]
+            assert node.send("GET", f"/config/{subject}").data["compatibilityLevel"] == "NONE"
+
+
+def test_repeated_copy_of_a_queue_fails_if_the_target_would_differ(node):
+    node.run("queue", "create", "repeated", "--max-deliveries", "1")
+    node.run("queue", "schedule", "set", "repeated", "yearly", "--cron", "0 0 29 2 *", "--value", "close")
+    node.run("queue", "send", "repeated", "--value", "failed")
+    work(node, "repeated", "false")
+    Queue(node, "repeated").reaches(dead=1)
+    command = ["topic", "copy", "repeated", "repeated-2"]
+    node.run(*command)
+    node.run("queue", "schedule", "delete", "repeated", "yearly")
+    assert "--without schedules" in node.run(*command, status=1).stderr
+    node.run("queue", "redrive", "repeated")
+    assert "`dlq.repeated` has finished jobs" in node.run(*command, "--without", "schedules", status=1).stderr
+
+
+def test_copy_does_not_undo_the_move_of_a_job(node):
+    node.run("queue", "create", "moved", "-p", "1")
+    node.run("queue", "send", "moved", "--value", "reminder", "--delay", "1h")
+    node.run("topic", "copy", "moved", "moved-2")
+    node.run("queue", "run-now", "moved", "0-0")
+    assert "--without due-times" in node.run("topic", "copy", "moved", "moved-3", status=1).stderr
+
+
+def test_import_fails_after_a_failed_export(node):
+    node.run("topic", "import", "never-exported", input="", status=1)
+    assert node.send("GET", "/v1/topics/never-exported").status == 404
+    node.run("produce", "cut", "-p", "0", "--value", "whole")
+    producer = Producer(kafka_settings(node))
+    producer.produce("cut", partition=0, value=b"x", headers=[("__value_schema_id", b"\x01" + uuid.UUID(int=7).bytes)])
+    assert producer.flush(60) == 0
+    register(node, "unrelated-value", "a", "b")
+    exported = node.run("topic", "export", "cut", status=1).stdout
+    assert "line 2" in node.run("topic", "import", "cut-2", input=exported, status=1).stderr
+
+
+def test_imported_dead_letters_return_to_a_queue_with_another_name(node):
+    node.run("queue", "create", "old-name", "--max-deliveries", "1")
+    assert "--without queue-settings" in node.run("topic", "export", "dlq.old-name", status=1).stderr
+    node.run("queue", "send", "old-name", "--value", "failed")
+    work(node, "old-name", "false")
+    Queue(node, "old-name").reaches(dead=1)
+    node.run("queue", "create", "new-name")
+    node.run("topic", "import", "dlq.new-name", input=node.run("topic", "export", "dlq.old-name").stdout)
+    node.run("queue", "redrive", "new-name")
+    assert waiting(node, "new-name") == ["failed"]
+
+
+def test_restore_fails_if_a_schema_of_no_topic_is_gone(tmp_path):
+    with cluster(tmp_path / "nodes", flags=Backup(tmp_path).flags()) as [node]:
+        register(node, "com.example.Payment", "account", "cents")
+        node.run("produce", "payments", "--schema", "com.example.Payment", input=PAYMENT)
+        node.run("backup", "now")
+        node.run("topic", "restore", "payments", "--as", "before")
+        for query in ["", "?permanent=true"]:
+            node.send("DELETE", f"/subjects/com.example.Payment{query}")
+        assert "--without schemas" in node.run("topic", "restore", "payments", "--as", "after", status=1).stderr
+
+
+def test_promotion_notices_a_consumer_that_is_no_member(tmp_path):
+    with pair(tmp_path) as both:
+        both.source.run("produce", "orders", "-p", "0", input="a\nb\nc\n")
+        both.source.run("consume", "orders", "-g", "billing", "-o", "start", "-n", "1")
+        with both.running():
+            eventually("the offset", lambda: "billing" in both.target.run("group", "list").stdout)
+            consumer = Consumer({**kafka_settings(both.target), "group.id": "billing"})
+            consumer.assign([TopicPartition("orders", 0)])
+            assert len(consumer.consume(2, 60)) == 2
+            consumer.close()
+            both.await_problem("has read further in the target")
+        assert "--rewind" in both.promote(status=1).stderr
+        assert "--keep-offsets" in both.run("promote", "--force", "--yes", status=1).stderr

@@ -103,6 +103,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) sightings: Sightings,
     /// See [`PartitionStatus::holds_expired_records`].
     holds_expired_records: bool,
+    /// The first entry that the last requested trim has kept, if that trim left only a small rest of its segment.
+    small_rest_from: Option<laminarmq_replica::LogIndex>,
     pub(crate) power_loss: PowerLoss,
     pub(crate) hold: BackupHold,
     /// Set once the topic is tiered.
@@ -192,6 +194,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             observed: Observed::default(),
             sightings: Sightings::default(),
             holds_expired_records: false,
+            small_rest_from: None,
             hold: BackupHold::default(),
             tiering: None,
             has_heard_tiers: false,

@@ -217,3 +217,39 @@ fn leader_stands_aside_for_waiting_batches_of_an_earlier_term() {
     cluster.ticks(2 * STALLED_TRIM_TICKS);
     assert_eq!(cluster.replica(1).end_offset(), Offset(8));
 }
+
+#[test]
+fn partition_that_was_emptied_while_space_was_short_is_rolled_when_there_is_room() {
+    let space = FixedSpace::unlimited();
+    let mut bench = Bench::on(space.clone(), config(ONE), &MemEnv::new());
+    bench.step([produce(7, 0, 0, QUORUM, 1)]);
+    bench.persist();
+    space.set_full_nodes([NodeId::new(9).unwrap()].into());
+    let trim = Input::Trim {
+        group: ONE,
+        to: TrimTo::HighWatermark,
+        reply: 2,
+    };
+    let settle = |bench: &mut Bench, input| {
+        let mut seen = bench.step([input]);
+        let has_written = seen.contains(&Seen::Persist(ONE));
+        while seen.contains(&Seen::Persist(ONE)) {
+            seen = bench.persist();
+        }
+        has_written
+    };
+    let retain = || Input::Retain {
+        group: ONE,
+        retention: Retention::default(),
+        queue: None,
+        now_ms: 10,
+        latest_ms: 10,
+        steady: Duration::ZERO,
+        reply: 3,
+    };
+    assert!(settle(&mut bench, trim));
+    assert!(!settle(&mut bench, retain()));
+    space.set_full_nodes([].into());
+    assert!(settle(&mut bench, retain()));
+    assert!(!settle(&mut bench, retain()));
+}

@@ -218,11 +218,21 @@ pub async fn plan_delete(
     caller: Option<&str>,
 ) -> Result<Vec<DeletePlan>, DeleteError> {
     assert!(!names.is_empty(), "an empty list would select all users");
-    let users = describe(admin, names).await?;
+    let mut users = describe(admin, names).await?;
     let acls = match acls::list(admin).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Vec::new(),
         listed => listed?,
     };
+    if matches!(rights, Some(Rights::Delete)) {
+        // The user of a certificate or a token has nothing but its rights.
+        let owners = acls
+            .iter()
+            .filter(|acl| !acl.denies())
+            .filter_map(Acl::user);
+        for name in owners.filter(|name| names.contains(name)) {
+            users.entry(name.to_owned()).or_default();
+        }
+    }
     let mut plans = DeletePlan::of(users, &acls);
     for plan in &mut plans {
         plan.decide(rights)?;
@@ -274,6 +284,9 @@ impl DeletePlan {
     pub async fn apply(&self, admin: &Admin) -> Result<(), ClientError> {
         if !self.deleted_acls.is_empty() {
             acls::delete(admin, &self.deleted_acls).await?;
+        }
+        if self.credentials.is_empty() {
+            return Ok(());
         }
         delete(admin, &self.name, &self.credentials).await
     }

@@ -18,15 +18,18 @@ pub enum TopicPart {
     QueueSettings,
     DeadLetters,
     Schedules,
+    /// Those that `queue move` and `queue run-now` have changed. All others are in the records.
+    DueTimes,
 }
 
 impl TopicPart {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Configs,
         Self::Schemas,
         Self::QueueSettings,
         Self::DeadLetters,
         Self::Schedules,
+        Self::DueTimes,
     ];
 
     const fn name(self) -> &'static str {
@@ -36,6 +39,7 @@ impl TopicPart {
             Self::QueueSettings => "queue-settings",
             Self::DeadLetters => "dead-letters",
             Self::Schedules => "schedules",
+            Self::DueTimes => "due-times",
         }
     }
 

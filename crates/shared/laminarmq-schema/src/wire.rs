@@ -44,6 +44,11 @@ impl Part {
     pub fn subject(self, topic: &str) -> String {
         format!("{topic}-{}", self.name())
     }
+
+    /// The topic after which a subject is named.
+    pub fn topic_of(subject: &str) -> Option<&str> {
+        (subject.strip_suffix("-key")).or_else(|| subject.strip_suffix("-value"))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

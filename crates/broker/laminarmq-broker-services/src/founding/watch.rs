@@ -28,7 +28,7 @@ pub async fn prepare(node: &NodeContext, dir: &DataDir) {
     let image = node.image();
     let has_founded = dir.is_new()
         && (node.backup.is_some() || has_port_for_nodes(node))
-        && image.registry().founders.contains(&node.cluster.me)
+        && (node.cluster.nodes).with(|registry| registry.founders.contains(&node.cluster.me))
         && image.backup().history == 0
         && image.topics().all(|image| is_internal(&image.topic.name));
     let founded = if has_founded {

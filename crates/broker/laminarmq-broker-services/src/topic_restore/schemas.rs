@@ -8,7 +8,7 @@ use crate::topic_restore::limits::WARNINGS_MAX;
 use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
 use laminarmq_control::restores::{NewRestore, RestorePlan};
 use laminarmq_control::topic_parts::TopicPart;
-use laminarmq_schema::registry::{Deletion, SavedVersion, Which};
+use laminarmq_schema::registry::{Deleted, Deletion, SavedVersion, Which};
 
 /// Counts the versions in the plan. If the registry rejects one, its id may belong to another schema, so the user must accept that.
 pub(super) async fn restore(
@@ -26,12 +26,21 @@ pub(super) async fn restore(
             )
         })
         .concat();
-    if versions.is_empty() {
+    if registry.subjects("", Deleted::Include).next().is_none() {
         return Ok(());
     }
     catch_up(context.node, LEADER_WAIT_MAX)
         .await
         .map_err(ChangeError::from)?;
+    if versions.is_empty()
+        && let Some(subject) = registry.lost_shared_subject(&context.node.schemas.catalog.read())
+    {
+        let doubt = TopicPart::Schemas.doubt(format_args!(
+            "the topic has no subject of its own, and the registry lacks a schema of the subject {subject:?}, which its records may name"
+        ));
+        plan.warnings
+            .push(doubt.resolve(new.without.contains(&TopicPart::Schemas))?);
+    }
     for saved in versions {
         let is_missing = context.node.schemas.catalog.read().lacks(&saved);
         let result = match is_missing {

@@ -99,19 +99,30 @@ impl<O: ShardTypeConfig> Partition<O> {
         let log = self.replica.log();
         self.replica.is_leader()
             && (reclaim::needs_roll(log, scarcity)
+                || (scarcity == Scarcity::Plenty && self.owes_roll())
                 || (self.space.has_full_nodes() && reclaim::begins_without_roll(log)))
+    }
+
+    /// Whether a requested trim ends in the write segment, because space was short at the time.
+    fn owes_roll(&self) -> bool {
+        let write = self.replica.log().segments().last();
+        (self.small_rest_from.zip(write)).is_some_and(|(first, write)| {
+            write.base_index < first.get() && first <= self.replica.start_index()
+        })
     }
 
     /// Seals the write segment with the entry of a requested trim, so that the deleted records can leave the disk at once.
     pub(crate) fn roll_for_trim(&mut self, to: laminarmq_replica::TrimTo) {
-        let deletes_nearly_all = self.replica.start_after(to).is_ok_and(|(first, offset)| {
-            offset > self.replica.start_offset()
-                && reclaim::leaves_small_rest(self.replica.log(), first)
-        });
-        if deletes_nearly_all
-            && Scarcity::of(&*self.space) == Scarcity::Plenty
-            && self.has_room_for_roll()
+        let Ok((first, offset)) = self.replica.start_after(to) else {
+            return;
+        };
+        if offset <= self.replica.start_offset()
+            || !reclaim::leaves_small_rest(self.replica.log(), first)
         {
+            return;
+        }
+        self.small_rest_from = Some(first);
+        if Scarcity::of(&*self.space) == Scarcity::Plenty && self.has_room_for_roll() {
             self.replica.roll_next();
         }
     }

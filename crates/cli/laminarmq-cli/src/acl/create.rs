@@ -51,14 +51,6 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     selection
         .check_complete()
         .map_err(|incomplete| usage(&incomplete))?;
-    // A group may have such a name, but a denial that misses its groups would go unnoticed.
-    let mut groups = selection
-        .patterns
-        .iter()
-        .filter(|pattern| args.deny && pattern.resource_type != TOPIC);
-    if let Some(star) = groups.find_map(star_warning) {
-        return Err(Failure::usage(star));
-    }
     let client = args.brokers.connect().await?;
     let planned = acls::plan_create(&client, selection, if args.deny { DENY } else { ALLOW }).await;
     let plan = planned.map_err(|error| match error {

@@ -64,6 +64,9 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
     let mut page = Page::default();
     page.line(format_args!("{count} to delete"));
     page.table(rule::table(acls));
+    if acls::may_open(&client, acls).await? {
+        page.line(acls::OPENING_RISK);
+    }
     let decision = args
         .confirm
         .decide(&page, &format!("Delete {count}?"), args.json, &mut out)?;

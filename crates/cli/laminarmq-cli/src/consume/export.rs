@@ -44,6 +44,9 @@ transaction holds back records.
 The file also has the configs and the schemas of the topic, and the settings and the schedules of a
 queue. It cannot have dead letters: export `dlq.NAME` too, and add --without dead-letters.";
 
+/// The last line of an export to standard output that has failed. It is no record, so an import of that output fails too.
+const INCOMPLETE: &str = "this export is incomplete";
+
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 256 * 1024;
 
@@ -172,6 +175,10 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         return export.sink.abandon().and(Err(doubt.into()));
     }
     let all = human::plural(earlier.records + export.records, "record");
+    if let (Sink::Stdout(out), Err(_), 1..) = (&mut export.sink, &end, export.records) {
+        // If the output is broken, its reader knows that.
+        let _ = out.line(INCOMPLETE).and_then(|()| out.flush());
+    }
     let (Sink::File(file), Some(path)) = (export.sink, path) else {
         let hint = "the output is incomplete; an export to a FILE can be continued";
         end.map_err(|failure| failure.also(hint))?;

@@ -61,6 +61,9 @@ pub(super) fn check_empty(
     let part = match config.queue.as_ref().and_then(QueueParts::first_part) {
         Some(part) => part,
         None if has_schemas => TopicPart::Schemas,
+        None if config.is_queue() && parts.has(TopicPart::QueueSettings) => {
+            TopicPart::QueueSettings
+        }
         None if parts.has(TopicPart::Configs)
             && !config.is_queue()
             && !config.losses(&usual).is_empty() =>

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use laminarmq_admin::ListedGroup;
-use laminarmq_client::{AnnotatedOffsets, Client, ClientError, Committer, Coordinator, SHARE};
+use laminarmq_client::{
+    AnnotatedOffsets, Checkpoint, Client, ClientError, Committer, Coordinator, SHARE,
+};
 use laminarmq_control::mirrors::{CLIENT_ID, Remark};
 use laminarmq_kafka::ErrorCode;
 
@@ -45,6 +47,11 @@ impl Usage {
             _ => Self::None,
         }
     }
+}
+
+/// Whether a consumer of the target has committed one of these offsets, also one that is no member. A mirror commits no leader epoch.
+pub(super) fn is_of_a_consumer(offsets: &BTreeMap<i32, (Checkpoint, String)>) -> bool {
+    offsets.values().any(|(at, _)| at.leader_epoch.is_some())
 }
 
 /// Fails if a coordinator does not respond.
@@ -217,6 +224,14 @@ impl Group<'_> {
             self.before = Before::default();
             return Ok(None);
         }
+        if self.usage == Usage::None && !ahead_of(&present, &offsets).is_empty() {
+            let commits = self.coordinator().commits(None).await?;
+            if (commits.iter())
+                .any(|(topic, it)| present.contains_key(topic) && is_of_a_consumer(it))
+            {
+                self.usage = Usage::HadMembers;
+            }
+        }
         if let Some(remark) = self.conflict(&offsets, &present) {
             return Ok(Some(remark));
         }
@@ -288,7 +303,7 @@ impl Group<'_> {
             || self.before.left_at.get_or_insert_with(|| offsets.clone()) != offsets;
         (!follows).then(|| {
             Remark::problem(format!(
-                "the offsets of group `{name}` are not mirrored, because it has had members in the target, and has read further there; \
+                "the offsets of group `{name}` are not mirrored, because it has read further in the target; \
                  if that was a trial, run `laminarmq group delete GROUP` in the target; if it has moved, add --exclude-groups GROUP"
             ))
         })

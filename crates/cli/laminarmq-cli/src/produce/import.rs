@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use laminarmq_admin::{Consent, Doubt};
 use laminarmq_client::{Client, Stopped, Summary, partition_of_key};
+use laminarmq_control::queues::DEAD_LETTER_PREFIX;
 use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_input::chunk::Chunk;
 use laminarmq_input::record::{Parsed, Parser};
@@ -24,10 +25,10 @@ use super::reading::JsonInputArgs;
 use crate::age_limit::AgeLimit;
 use crate::interrupt::Interrupt;
 use crate::registry::RegistryArgs;
-use crate::topic_config::{TopicConfig, visible_configs};
+use crate::topic_config::{Configs, TopicConfig, visible_configs};
 use crate::transfer::schemas::{self, Locator, TargetSchemas};
 use crate::transfer::{
-    Item, Now, Origin, PartArgs, Reading, Route, Source, Target, Transfer, codec_field,
+    Item, Now, Origin, PartArgs, Reading, Route, Source, Target, Transfer, codec_field, queue_parts,
 };
 use crate::{BrokerArgs, JsonArgs};
 
@@ -106,9 +107,19 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let config = line.and_then(TopicConfig::from_line);
     let target = Target::find(&client, &args.topic, &args.parts).await?;
-    if let Some(config) = &config {
-        check_target(args, &target, config).await?;
+    match &config {
+        Some(config) => check_target(args, &target, config).await?,
+        None if line.is_none() && file.is_none() && !target.exists() => {
+            let what = format_args!(
+                "standard input has no records, so `{}` is not created",
+                args.topic
+            );
+            return Err(Failure::failed(what)
+                .hint("check the command before the pipe, or use `laminarmq topic create`"));
+        }
+        None => {}
     }
+    add_former_name(args, &client, line).await?;
     let schemas = carry_schemas(args, &client, line, config.as_ref()).await?;
     let opening = open(
         args,
@@ -156,6 +167,31 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         }
         failure => failure.map_or(Ok(()), Err),
     }
+}
+
+/// Lets a queue take back the dead letters that it gets from a queue with another name.
+async fn add_former_name(
+    args: &ImportArgs,
+    client: &Client,
+    first: Option<&[u8]>,
+) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Fields {
+        topic: String,
+    }
+    let Some(Fields { topic }) = first.and_then(|line| serde_json::from_slice(line).ok()) else {
+        return Ok(());
+    };
+    let [Some(original), Some(queue)] =
+        [&topic, &args.topic].map(|name| name.strip_prefix(DEAD_LETTER_PREFIX))
+    else {
+        return Ok(());
+    };
+    let target = Target::find(client, queue, &args.parts).await?;
+    if target.exists() && target.takes_jobs {
+        queue_parts::add_former_names(client, queue, original, &Configs::new()).await?;
+    }
+    Ok(())
 }
 
 async fn copy_schedules(

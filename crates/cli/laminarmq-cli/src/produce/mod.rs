@@ -370,7 +370,7 @@ async fn open_writer<'a>(
             .await
             .unwrap_or_default();
         conventions.follow(partitioner_in(&configs));
-        let may_compact = Cleanup::of(&configs).compacts || (configs.is_empty() && args.tombstone);
+        let may_compact = Cleanup::of(&configs).compacts || configs.is_empty();
         key_places = (may_compact && !conventions.has_partitioner()).then(|| {
             KeyPlaces::new(
                 client,

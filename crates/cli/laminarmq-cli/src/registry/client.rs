@@ -162,16 +162,17 @@ impl Registry {
         read(self)
     }
 
-    /// Reads all pages of a list. `path` has a query. A registry may end a page at any length.
+    /// Reads all pages of a list. A registry may end a page at any length.
     pub(crate) fn list<T: DeserializeOwned + Ord>(
         &self,
         path: &str,
     ) -> Result<BTreeSet<T>, RegistryError> {
         let mut items = BTreeSet::new();
+        let separator = if path.contains('?') { '&' } else { '?' };
         let mut offset = 0;
         while offset <= LISTED_MAX {
             let known = items.len();
-            let page: Vec<T> = self.get(&format!("{path}&offset={offset}"))?;
+            let page: Vec<T> = self.get(&format!("{path}{separator}offset={offset}"))?;
             offset += page.len();
             items.extend(page);
             // A registry that has no pages repeats the whole list.

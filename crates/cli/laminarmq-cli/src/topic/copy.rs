@@ -101,9 +101,9 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     let plan = Box::pin(Plan::make(clusters, &args.from, &args.to, &args.parts)).await?;
     let letter_target = format!("{DEAD_LETTER_PREFIX}{}", args.to);
     let letter_parts = args.parts.of_dead_letters();
-    let letters = match plan.dead_letters()? {
+    let letters = match plan.dead_letters().await? {
         Some(topic) => {
-            Some(Box::pin(Plan::make(clusters, topic, &letter_target, &letter_parts)).await?)
+            Some(Box::pin(Plan::make(clusters, &topic, &letter_target, &letter_parts)).await?)
         }
         None => None,
     };

@@ -32,6 +32,9 @@ impl Description {
         let mut dead_letters = None;
         if config.is_queue() {
             config.queue = Some(QueueParts::read(client, name, parts).await?);
+            if parts.has(TopicPart::DueTimes) {
+                queue_parts::check_due_times(client, name).await?;
+            }
             if parts.has(TopicPart::DeadLetters) {
                 dead_letters = queue_parts::dead_letters(client, name).await?;
             }

@@ -5,7 +5,7 @@ use laminarmq_control::topic_parts::TopicPart;
 
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct PartArgs {
-    /// Leave out these parts of the topic: configs, schemas, queue-settings, dead-letters or schedules
+    /// Leave out these parts of the topic: configs, schemas, queue-settings, dead-letters, schedules or due-times
     #[arg(long, value_name = "PART", value_delimiter = ',')]
     pub(crate) without: Vec<TopicPart>,
 }

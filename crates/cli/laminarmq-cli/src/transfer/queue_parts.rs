@@ -2,19 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_admin::{Feature, queues};
+use laminarmq_admin::{Doubt, Feature, queues};
 use laminarmq_client::{Client, ClientError, Missing, Resource, SettingChange, SettingSource};
+use laminarmq_control::limits::JOBS_MAX;
 use laminarmq_control::queues::configs::{DEAD_LETTER_TOPIC, FORMER_NAMES};
-use laminarmq_control::queues::schedules::{ScheduleAction, ScheduleSpec};
+use laminarmq_control::queues::schedules::{
+    Pause, ScheduleAction, ScheduleDescription, ScheduleSpec,
+};
+use laminarmq_control::queues::{Job, Peeked, QueueAction, due_ms};
 use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_query::quoting::shell_operand;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
 use serde::{Deserialize, Serialize};
 
+use super::Now;
 use super::parts::PartArgs;
 use crate::queues::schedules::bulk::{self, ScheduleRequest};
 use crate::topic_config::{Configs, visible_configs};
+
+/// How far the clocks of this program and of the broker may differ.
+const CLOCK_DIFFERENCE_MS: u64 = 60_000;
 
 /// A part that was left out is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,6 +209,11 @@ impl QueueParts {
                     .remedy("remove the cause, or use `laminarmq queue schedule set`")
             })?;
         }
+        if parts.has(TopicPart::Schedules)
+            && let Some(wanted) = &self.schedules
+        {
+            check_copied_schedules(client, queue, wanted).await?;
+        }
         if !requests.is_empty() {
             output::note(format_args!(
                 "`{queue}` has the {} of the source; a copied schedule is paused until `laminarmq queue schedule resume {} NAME`",
@@ -210,6 +223,33 @@ impl QueueParts {
         }
         Ok(requests.into_iter().map(|request| request.name).collect())
     }
+}
+
+/// Fails if the source has deleted a schedule that an earlier run has copied, or has changed one that a user has taken over in `queue`.
+async fn check_copied_schedules(
+    client: &Client,
+    queue: &str,
+    wanted: &BTreeMap<String, ScheduleSpec>,
+) -> Result<(), Failure> {
+    // Without such a list, as from Kafka, there is no copied schedule either.
+    let present = queues::schedules::list(client, Some(queue)).await;
+    let differs = |it: &ScheduleDescription| match wanted.get(&it.name) {
+        Some(spec) => it.has_job && *spec != it.schedule.spec,
+        None => it.schedule.pause == Some(Pause::Restored),
+    };
+    let Some(other) = present.into_iter().flatten().find(differs) else {
+        return Ok(());
+    };
+    let what = format_args!(
+        "the source no longer has the schedule `{}` as `{queue}` has it",
+        other.name
+    );
+    let remedy = format!(
+        "run `laminarmq queue schedule delete {} {}` in the target, and repeat this command",
+        shell_operand(queue),
+        shell_operand(&other.name)
+    );
+    Err(TopicPart::Schedules.doubt(what).remedy(remedy).into())
 }
 
 async fn check_settings(client: &Client, queue: &str, wanted: &Configs) -> Result<(), Failure> {
@@ -230,6 +270,32 @@ async fn check_settings(client: &Client, queue: &str, wanted: &Configs) -> Resul
     );
     let remedy = "change them with `laminarmq queue alter`, or use a new queue";
     Err(TopicPart::QueueSettings.doubt(what).remedy(remedy).into())
+}
+
+/// Fails if one of the oldest jobs is due at another time than its record says, as which a copy of it would be.
+pub(crate) async fn check_due_times(client: &Client, queue: &str) -> Result<(), Doubt> {
+    let peek = QueueAction::Peek { jobs_max: JOBS_MAX };
+    let peeked: Peeked = queues::ask(client, queue, peek).await.map_err(|error| {
+        TopicPart::DueTimes.doubt(format_args!(
+            "cannot read the due times of `{queue}`: {error}"
+        ))
+    })?;
+    let now_ms = Now::read().wall_ms;
+    let is_moved = |job: &&Job| {
+        let recorded = due_ms(&job.record).ok().flatten();
+        let [actual, recorded] = [job.due_ms, recorded].map(|ms| ms.unwrap_or(now_ms).max(now_ms));
+        job.deliveries == 0 && actual.abs_diff(recorded) > CLOCK_DIFFERENCE_MS
+    };
+    let Some(job) = peeked.jobs.iter().find(is_moved) else {
+        return Ok(());
+    };
+    let what = format_args!(
+        "job {} of `{queue}` was moved, and its copy would be due at the original time",
+        job.id()
+    );
+    Err(TopicPart::DueTimes
+        .doubt(what)
+        .remedy("use a mirror, or `laminarmq topic restore --as`"))
 }
 
 /// The topic in which `queue` has dead letters, if it has any.

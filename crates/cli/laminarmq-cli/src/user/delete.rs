@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use laminarmq_admin::acls::Acl;
+use laminarmq_admin::acls::{self, Acl};
 use laminarmq_admin::spread::Nodes;
 use laminarmq_admin::users::{self, DeleteError, DeletePlan, Rights};
 use laminarmq_client::Client;
@@ -83,9 +83,12 @@ pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
         return out.flush();
     }
     let question = format!("Delete {}?", human::plural(plans.len() as u64, "user"));
-    let decision = args
-        .confirm
-        .decide(&page(&plans, own), &question, args.json, &mut out)?;
+    let mut page = page(&plans, own);
+    let removed = Vec::from_iter(plans.iter().flat_map(|plan| plan.deleted_acls.clone()));
+    if acls::may_open(&client, &removed).await? {
+        page.line(acls::OPENING_RISK);
+    }
+    let decision = args.confirm.decide(&page, &question, args.json, &mut out)?;
     if decision.applies() {
         let deleted = delete(&client, plans, own, args.json, &mut out).await;
         return deleted.and(out.flush());

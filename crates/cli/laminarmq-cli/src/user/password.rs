@@ -41,8 +41,8 @@ Examples:
   laminarmq user password shop --new-password-file FILE
   laminarmq user password admin       on the machine of a node, this needs no old password
 
-Open connections continue; new ones need the new password. --user and --password-file are the login
-of this command.";
+A new password ends the connections that have used the old one. --user and --password-file are the
+login of this command.";
 
 /// A few addresses are enough for a client to find the others.
 const BOOTSTRAP_ADDRESSES_MAX: usize = 5;

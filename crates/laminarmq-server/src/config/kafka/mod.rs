@@ -89,12 +89,24 @@ pub(super) fn check_prefixes(variables: &Variables) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Names that clients and tools use, and that set nothing in a broker.
+const OF_CLIENTS: [&str; 8] = [
+    "api.secret",
+    "opts",
+    "password",
+    "sasl.mechanism",
+    "sasl.mechanisms",
+    "sasl.password",
+    "sasl.username",
+    "security.protocol",
+];
+
 /// For a start without `kafka-env`. It leaves out the variables that clients and tools may have.
 pub(super) fn doubt_of_unread(variables: &Variables) -> Option<Doubt> {
     let mut given = Given::default();
     given.add_variables(variables);
     let of_broker = given.iter().filter(|(name, value)| {
-        let is_shared = *name == "opts" || value.origin == "CLUSTER_ID";
+        let is_shared = OF_CLIENTS.contains(&&**name) || value.origin == "CLUSTER_ID";
         // Kubernetes and Docker set such variables for a service with the name `kafka`.
         let is_link = value.text.starts_with("tcp://");
         !is_shared

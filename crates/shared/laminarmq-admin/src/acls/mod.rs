@@ -3,6 +3,7 @@
 mod requests;
 mod rule;
 mod selection;
+mod unprotected;
 
 pub use requests::{Flaw, create, delete, explain, first_flaw, list, stored_flaws};
 pub use rule::{
@@ -10,6 +11,7 @@ pub use rule::{
     TRANSACTIONAL_ID, USER_PREFIX, WILDCARD, operation_word, principal,
 };
 pub use selection::{Incomplete, Reach, Selection};
+pub use unprotected::{OPENING_RISK, may_allow_if_none, may_open};
 
 use std::collections::BTreeSet;
 

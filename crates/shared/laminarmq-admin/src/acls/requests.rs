@@ -155,6 +155,11 @@ pub async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
         if !acl.denies() && has_plain_names(acl) {
             continue;
         }
+        // A group may have such a name, but a denial that misses its groups would go unnoticed.
+        if acl.denies() && acl.pattern.resource_type != super::TOPIC && acl.pattern.has_star() {
+            let (acl, reason) = (acl.clone(), STAR.to_owned());
+            return Some(Flaw { acl, reason });
+        }
         let has_new_user = users.insert(&acl.principal);
         if !patterns.insert(&acl.pattern) && !has_new_user {
             continue;
@@ -168,6 +173,8 @@ pub async fn first_flaw(admin: &Admin, acls: &BTreeSet<Acl>) -> Option<Flaw> {
     }
     None
 }
+
+const STAR: &str = "`*` is a wildcard only as a whole literal name; use a prefix without `*`";
 
 /// Such names have no flaw.
 fn has_plain_names(acl: &Acl) -> bool {
@@ -183,8 +190,7 @@ fn has_plain_names(acl: &Acl) -> bool {
 
 /// The only flaw that is known without the help of the broker.
 fn star_in_topic(acl: &Acl) -> Option<String> {
-    let reason = "`*` is a wildcard only as a whole literal name; use a prefix without `*`";
-    (acl.pattern.resource_type == super::TOPIC && acl.pattern.has_star()).then(|| reason.to_owned())
+    (acl.pattern.resource_type == super::TOPIC && acl.pattern.has_star()).then(|| STAR.to_owned())
 }
 
 fn check(

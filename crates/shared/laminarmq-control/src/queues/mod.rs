@@ -20,7 +20,7 @@ pub use explanation::{Ending, Explanation, Wait};
 pub use job_id::{InvalidJobId, JobId, JobSelector};
 pub use jobs::{Cancellation, Job, JobReport, LeasedJob, Peeked, Received, ReceivedFrom, Verdict};
 pub use laminarmq_types::queues::dead_letter::{TOPIC_PREFIX as DEAD_LETTER_PREFIX, origin};
-pub use laminarmq_types::queues::delay::DUE_HEADER;
+pub use laminarmq_types::queues::delay::{DUE_HEADER, due_ms};
 pub use laminarmq_types::queues::detail::{DETAIL_BYTES_MAX, abridge};
 pub use laminarmq_types::queues::ids::{COPY_CLIENT_ID, ID_BYTES_MAX, ID_HEADER};
 pub use laminarmq_types::queues::limits::{BURST_MAX, DELIVERIES_MAX, LEASE_MAX, RETRY_DELAY_MAX};

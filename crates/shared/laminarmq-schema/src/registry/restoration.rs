@@ -7,7 +7,7 @@ use super::catalog::Catalog;
 use super::command::{Applied, Change, Plan};
 use super::error::Error;
 use super::state::{Deleted, Registry, Stored, Version, schema_bytes, unknown_reference};
-use crate::{Fingerprint, Reference, SchemaId};
+use crate::{Fingerprint, Part, Reference, SchemaId};
 
 /// A version of an earlier state.
 #[derive(Debug, Clone)]
@@ -45,6 +45,18 @@ impl Registry {
             }
         }
         ordered
+    }
+
+    /// A subject that is named after no topic, and of which `now` lacks a schema under its id. The records of any topic can name it.
+    pub fn lost_shared_subject<'a>(&'a self, now: &Self) -> Option<&'a str> {
+        let is_kept = |stored: &Stored| {
+            (now.schema(SchemaId::Number(stored.id)))
+                .is_ok_and(|it| it.fingerprint == stored.fingerprint)
+        };
+        self.subjects("", Deleted::Include).find(|subject| {
+            Part::topic_of(subject).is_none()
+                && !(self.history(subject, Deleted::Include)).all(|(_, stored)| is_kept(&stored))
+        })
     }
 
     fn saved(&self, subject: &str, version: Version, stored: Stored) -> SavedVersion {

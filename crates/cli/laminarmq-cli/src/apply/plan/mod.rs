@@ -226,7 +226,7 @@ impl Plan {
         schedules::compare(&mut plan, &state, declared, options);
         access::compare(&mut plan, &state, &declared.access, &protected, options);
         if !options.sets_passwords {
-            passwords::compare(&mut plan, &session.admin, &state, &declared.access).await;
+            passwords::compare(&mut plan, &session.admin, &state, &declared.access, options).await;
         }
         if let Some(file) = &declared.unread {
             let what = format!(

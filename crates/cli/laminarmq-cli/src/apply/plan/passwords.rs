@@ -3,11 +3,17 @@
 
 use laminarmq_admin::{Admin, users};
 
-use super::{Plan, reason};
-use crate::apply::file::access::Access;
+use super::{Options, Plan, reason};
+use crate::apply::file::access::{Access, Password};
 use crate::apply::state::State;
 
-pub(super) async fn compare(plan: &mut Plan, admin: &Admin, state: &State, declared: &Access) {
+pub(super) async fn compare(
+    plan: &mut Plan,
+    admin: &Admin,
+    state: &State,
+    declared: &Access,
+    options: Options,
+) {
     let Ok(present) = &state.users else {
         return;
     };
@@ -17,9 +23,15 @@ pub(super) async fn compare(plan: &mut Plan, admin: &Admin, state: &State, decla
         .iter()
         .filter(|(name, _)| present.contains_key(*name))
     {
-        // A deployment may give the password only to the run that creates the user.
+        // A deployment may set a variable only for the run that creates the user. A file that is gone may be a failed rotation.
+        let needs_file =
+            !options.only_compares && matches!(user.password, Some(Password::File(..)));
         match user.password.as_ref().map(|source| source.read()) {
             Some(Ok(password)) => passwords.push((name.as_str(), password)),
+            Some(Err(failure)) if needs_file => plan.conflicts.push(format!(
+                "{}, so the password of user `{name}` cannot be compared; to keep it, declare none",
+                reason(failure)
+            )),
             Some(Err(_)) => plan.warnings.push(format!(
                 "user `{name}` keeps its password, which is not compared, because the declared one cannot be read"
             )),

@@ -1,19 +1,12 @@
-//! With `--acl-mode allow-if-none`, a resource is open to all users once its last ACL is removed.
+//! Finds the steps that open a resource to all users, under `--acl-mode allow-if-none`.
 
 use std::collections::BTreeSet;
 
-use laminarmq_admin::acls::{
-    self, Acl, CLUSTER, CLUSTER_NAME, GROUP, Operation, Pattern, TOPIC, TRANSACTIONAL_ID, principal,
-};
+use laminarmq_admin::acls::{Acl, OPENING_RISK, Pattern, may_allow_if_none};
 use laminarmq_admin::{Admin, ClientError};
-use laminarmq_control::explain::Reason;
 
 use super::{Action, Plan};
-use crate::apply::state::{State, question};
-
-const RISK: &str = "with --acl-mode allow-if-none, the removal of the last ACL of a resource opens it to all users";
-/// Any name serves that is not that of a super user.
-const ORDINARY_USER: &str = "any ordinary user";
+use crate::apply::state::State;
 
 /// Gives a risk to each step that removes such an ACL. Kafka does not tell its mode.
 pub(super) async fn doubt_removals(
@@ -35,7 +28,7 @@ pub(super) async fn doubt_removals(
         if let Action::DeleteAcls(old) = &step.action
             && old.iter().any(is_last)
         {
-            step.risk = step.risk.or(Some(RISK));
+            step.risk = step.risk.or(Some(OPENING_RISK));
         }
     }
     Ok(())
@@ -55,28 +48,4 @@ fn remaining_patterns(plan: &Plan, present: &[Acl]) -> BTreeSet<Pattern> {
         }
     }
     remaining.iter().map(|acl| acl.pattern.clone()).collect()
-}
-
-/// Only the decision about a resource without an ACL shows the mode. If every resource has one, the mode is unknown.
-async fn may_allow_if_none(admin: &Admin, present: &[Acl]) -> Result<bool, ClientError> {
-    // Only a pattern for all resources of a type matches the empty name.
-    let candidates = [
-        Pattern::literal(TRANSACTIONAL_ID, ""),
-        Pattern::literal(GROUP, ""),
-        Pattern::literal(TOPIC, ""),
-        Pattern::literal(CLUSTER, CLUSTER_NAME),
-    ];
-    let lacks_acl = |resource: &&Pattern| !present.iter().any(|acl| acl.pattern.covers(resource));
-    let Some(resource) = candidates.iter().find(lacks_acl) else {
-        return Ok(true);
-    };
-    let mut question = question(Operation::Describe, resource.resource_type, &resource.name);
-    question.principal = Some(principal(ORDINARY_USER));
-    let mut attempts = admin.attempts(admin.options().delivery_timeout);
-    loop {
-        match acls::explain(admin, question.clone()).await {
-            Ok(decision) => return Ok(decision.is_allowed && decision.reason == Reason::NoRule),
-            Err(error) => attempts.after(error).await?,
-        }
-    }
 }

@@ -75,7 +75,7 @@ async fn own_offsets(
     .await
 }
 
-/// Without `--rewind`, a group that has had members in the target only moves forward.
+/// Without `--rewind`, a group only moves forward in the target.
 pub(super) async fn plan_groups(
     mirror: &Mirror,
     state: &SourceState,
@@ -94,7 +94,7 @@ pub(super) async fn plan_groups(
             // Jobs are copied also while workers wait in the target.
             Offsets::Share(_) if mirror.copies_jobs() => continue,
             Offsets::Share(_) => AnnotatedOffsets::new(),
-            Offsets::Consumer(wanted) if usage == Usage::None => wanted.clone(),
+            Offsets::Consumer(wanted) if !in_target.contains_key(name) => wanted.clone(),
             Offsets::Consumer(wanted) => {
                 let mut present = Coordinator::shared(&mirror.target.client, name, CLIENT_ID)
                     .committed_with_metadata(None)
@@ -106,6 +106,7 @@ pub(super) async fn plan_groups(
                 }
                 match ahead_of(wanted, &present) {
                     _ if is_ahead && args.rewind => wanted.clone(),
+                    _ if !is_ahead && usage == Usage::None => wanted.clone(),
                     ahead if ahead.is_empty() => continue,
                     ahead => ahead,
                 }
@@ -149,7 +150,7 @@ pub(super) async fn commit_offsets(
     Ok(())
 }
 
-/// Without the source, any group that has had members in the target may be ahead. A list that cannot be read must not hold up a
+/// Without the source, any group that has had consumers in the target may be ahead. A list that cannot be read must not hold up a
 /// forced promotion.
 pub(super) async fn check_tried_groups(
     target: &Client,
@@ -158,15 +159,14 @@ pub(super) async fn check_tried_groups(
 ) -> Result<Option<String>, Doubt> {
     let mut tried = Vec::new();
     for (name, group) in groups::list(target).await.unwrap_or_default() {
-        if group.protocol_type == SHARE || Usage::of(Some(&group)) != Usage::HadMembers {
+        let usage = Usage::of(Some(&group));
+        if group.protocol_type == SHARE || usage == Usage::HasMembers {
             continue;
         }
         let coordinator = Coordinator::shared(target, &name, CLIENT_ID);
-        let offsets = coordinator
-            .committed_with_metadata(None)
-            .await
-            .unwrap_or_default();
-        if views.iter().any(|view| offsets.contains_key(&view.topic)) {
+        let commits = coordinator.commits(None).await.unwrap_or_default();
+        let mut offsets = views.iter().filter_map(|view| commits.get(&view.topic));
+        if offsets.any(|it| usage == Usage::HadMembers || groups::is_of_a_consumer(it)) {
             tried.push(name);
         }
     }
@@ -174,7 +174,7 @@ pub(super) async fn check_tried_groups(
         return Ok(None);
     }
     let what = format_args!(
-        "these groups have had members in the destination, and would skip records if that was a trial: {}",
+        "these groups have had consumers in the destination, and would skip records if that was a trial: {}",
         quoted(&tried)
     );
     let doubt = Doubt::new(what, Consent::KeepOffsets).remedy("check their offsets with `laminarmq group describe`, and correct them with `laminarmq group seek`");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laminarmq_admin::{Consent, Doubt};
-use laminarmq_client::{Assignment, Client, Isolation, Missing, Topic};
+use laminarmq_client::{Assignment, Client, ClientError, Isolation, Missing, Topic};
 use laminarmq_control::queues::DEAD_LETTER_PREFIX;
 use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_text::failure::Failure;
@@ -19,7 +19,7 @@ use crate::transfer::finished_jobs::UnfinishedJobs;
 use crate::transfer::schemas::{Locator, TargetSchemas};
 use crate::transfer::{
     Continuation, Description, Losses, Origin, Outcome, PartArgs, Reading, Route, Source, Target,
-    Transfer, copy_group,
+    Transfer, copy_group, queue_parts,
 };
 
 /// The start and the end offset of each partition.
@@ -94,9 +94,9 @@ impl<'a> Plan<'a> {
     }
 
     /// The topic whose dead letters must be copied too.
-    pub(super) fn dead_letters(&self) -> Result<Option<&str>, Doubt> {
+    pub(super) async fn dead_letters(&self) -> Result<Option<String>, Failure> {
         let Some(letters) = self.description.dead_letters.as_deref() else {
-            return Ok(None);
+            return self.finished_dead_letters().await;
         };
         let queue = &self.from.name;
         let obstacle = if !self.target.takes_jobs {
@@ -104,12 +104,29 @@ impl<'a> Plan<'a> {
         } else if letters.strip_prefix(DEAD_LETTER_PREFIX) != Some(queue) {
             String::from("other queues may have theirs there too")
         } else {
-            return Ok(Some(letters));
+            return Ok(Some(letters.to_owned()));
         };
         let what = format_args!(
             "the dead letters of `{queue}` in `{letters}` cannot be copied, because {obstacle}"
         );
-        Err(TopicPart::DeadLetters.doubt(what))
+        Err(TopicPart::DeadLetters.doubt(what).into())
+    }
+
+    /// The topic whose dead letters are all redriven or purged, if the target may still have copies of them. Its copy then fails.
+    async fn finished_dead_letters(&self) -> Result<Option<String>, Failure> {
+        let Clusters { source, target, .. } = self.clusters;
+        if !(self.skips_finished && self.target.exists() && self.parts.has(TopicPart::DeadLetters))
+            || queue_parts::dead_letters(target, self.to).await?.is_none()
+        {
+            return Ok(None);
+        }
+        let letters = format!("{DEAD_LETTER_PREFIX}{}", self.from.name);
+        let topic = match source.topic(&letters, Missing::Refuse).await {
+            Err(ClientError::NoSuchTopic(_)) => return Ok(None),
+            topic => topic?,
+        };
+        let bounds = source.bounds(&letters, &topic.numbers()).await?;
+        Ok(bounds.values().any(|(_, end)| *end > 0).then_some(letters))
     }
 
     pub(super) async fn run(mut self, interrupt: &mut Interrupt) -> Result<Copied, Failure> {

@@ -1,7 +1,7 @@
 //! Lets the records of a move mean the same in the target.
 //!
 //! Records are not changed, so each schema needs the same id in the target. It gets that id if the id is free there, and otherwise the
-//! move stops before the first record that names it. A schema that records name by its GUID cannot be mistaken for another.
+//! move stops before the first record that names it.
 
 mod source;
 mod target;
@@ -11,6 +11,8 @@ use laminarmq_control::mirrors::SCHEMAS_TOPIC;
 use laminarmq_kafka::batch::NewRecord;
 use laminarmq_schema::{Definition, Fingerprint, Part, SchemaId};
 use serde::{Deserialize, Serialize};
+
+use crate::registry::{Registry, RegistryError, or_empty};
 
 pub(crate) use source::SourceSchemas;
 pub(crate) use target::{Locator, TargetSchemas};
@@ -32,6 +34,12 @@ pub(crate) struct SavedSchema {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     guid: Option<Fingerprint>,
     definition: Definition,
+    /// Deleted softly, so that only records name it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_deleted: bool,
+    /// The compatibility level that is set for its subject, if that is named after the topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    compatibility: Option<String>,
 }
 
 /// Why a topic needs a schema.
@@ -47,15 +55,39 @@ enum Role {
     Named,
 }
 
-/// The numbers of the schemas that a record names.
+/// A schema that a key or a value appears to name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Named {
+    id: SchemaId,
+    /// The data has eight bytes. Most 64-bit integers then begin like the id of a schema.
+    may_be_integer: bool,
+}
+
+impl Named {
+    /// The versions that have the schema. What may be an integer does not name the schema of a topic, unless that is `topic`.
+    fn uses(self, registry: &Registry, topic: &str) -> Result<Vec<Use>, RegistryError> {
+        let path = match self.id {
+            SchemaId::Number(id) => format!("schemas/ids/{id}/versions?deleted=true"),
+            SchemaId::Guid(guid) => format!("schemas/guids/{guid}/versions?deleted=true"),
+        };
+        let mut uses: Vec<Use> = or_empty(registry.get(&path))?;
+        if self.may_be_integer {
+            uses.retain(|it| Part::topic_of(&it.subject).is_none_or(|owner| owner == topic));
+        }
+        Ok(uses)
+    }
+}
+
 #[inline]
-fn named_ids(record: &NewRecord<'_>) -> impl Iterator<Item = u32> + use<> {
+fn named_ids(record: &NewRecord<'_>) -> impl Iterator<Item = Named> + use<> {
     let ids = [(Part::Key, record.key), (Part::Value, record.value)].map(|(part, data)| {
         let header = (record.headers.iter()).rfind(|(name, _)| name.as_bytes() == part.header());
-        match SchemaId::find(header.and_then(|(_, value)| *value), data?)? {
-            (SchemaId::Number(id @ 1..=ID_MAX), _) => Some(id),
-            _ => None,
-        }
+        let (header, data) = (header.and_then(|(_, value)| *value), data?);
+        let (id, _) = SchemaId::find(header, data)?;
+        matches!(id, SchemaId::Number(1..=ID_MAX) | SchemaId::Guid(_)).then_some(Named {
+            id,
+            may_be_integer: header.is_none() && data.len() == size_of::<i64>(),
+        })
     });
     ids.into_iter().flatten()
 }
@@ -110,12 +142,4 @@ pub(crate) fn of_line(line: &[u8]) -> Vec<SavedSchema> {
 struct Use {
     subject: String,
     version: i32,
-}
-
-/// The versions that have the schema `id`.
-fn uses(
-    registry: &crate::registry::Registry,
-    id: u32,
-) -> Result<Vec<Use>, crate::registry::RegistryError> {
-    crate::registry::or_empty(registry.get(&format!("schemas/ids/{id}/versions?deleted=true")))
 }

@@ -1,17 +1,18 @@
 //! Reads the schemas that a topic needs. The requests block.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use laminarmq_admin::Doubt;
 use laminarmq_client::Client;
 use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_kafka::batch::NewRecord;
-use laminarmq_schema::Part;
 use laminarmq_schema::limits::IMPORTS_MAX;
+use laminarmq_schema::{Part, SchemaId};
 use laminarmq_text::failure::Failure;
+use serde_json::Value;
 
 use super::{
-    CHECKED_MAX, Role, SavedSchema, has_other_registry, may_have_own_schemas, named_ids, uses,
+    CHECKED_MAX, Named, Role, SavedSchema, has_other_registry, may_have_own_schemas, named_ids,
 };
 use crate::BrokerArgs;
 use crate::registry::{Registry, RegistryArgs, RegistryError, or_empty, segment};
@@ -23,7 +24,7 @@ pub(crate) struct SourceSchemas {
     topic: String,
     registry: Lookup,
     /// The ids that were returned, or that belong to no schema.
-    checked: HashSet<u32>,
+    checked: HashSet<Named>,
     /// The references that were returned.
     references: HashSet<(String, i32)>,
 }
@@ -96,9 +97,13 @@ impl SourceSchemas {
         let mut found = Vec::new();
         for (part, role) in [(Part::Key, Role::Key), (Part::Value, Role::Value)] {
             let subject = part.subject(&self.topic);
-            let path = format!("subjects/{}/versions?deleted=false", segment(&subject));
-            for version in or_empty(registry.list::<i32>(&path))? {
+            for version in live_versions(&registry, &subject)? {
                 self.add(&registry, (&subject, version), role, 0, &mut found)?;
+            }
+            if let Some(latest) = found.last_mut().filter(|last| last.role == role) {
+                let config: Value =
+                    or_empty(registry.get(&format!("config/{}", segment(&subject))))?;
+                latest.compatibility = config["compatibilityLevel"].as_str().map(str::to_owned);
             }
         }
         Ok(Some(found))
@@ -114,12 +119,12 @@ impl SourceSchemas {
         if matches!(self.registry, Lookup::None) {
             return Ok(found);
         }
-        for id in named_ids(record) {
-            if !self.checked.contains(&id) {
-                self.add_named(id, &mut found).map_err(|reason| {
+        for named in named_ids(record) {
+            if !self.checked.contains(&named) {
+                self.add_named(named, &mut found).map_err(|reason| {
                     let what = format_args!(
-                        "records of `{}` name the schema {id}, which cannot be read: {reason}",
-                        self.topic
+                        "records of `{}` name the schema {}, which cannot be read: {reason}",
+                        self.topic, named.id
                     );
                     TopicPart::Schemas.doubt(what).remedy(REMEDY)
                 })?;
@@ -128,22 +133,25 @@ impl SourceSchemas {
         Ok(found)
     }
 
-    fn add_named(&mut self, id: u32, found: &mut Vec<SavedSchema>) -> Result<(), String> {
+    fn add_named(&mut self, named: Named, found: &mut Vec<SavedSchema>) -> Result<(), String> {
         let (uses, registry) = match &mut self.registry {
             Lookup::None => return Ok(()),
             Lookup::Unreachable(reason) => return Err(reason.clone()),
             Lookup::Unnamed => return Err(String::from("the address of the registry is unknown")),
             Lookup::Registry(registry) => {
-                let uses = registry.on_any_node(|registry| uses(registry, id));
+                let uses = registry.on_any_node(|registry| named.uses(registry, &self.topic));
                 (uses.map_err(|error| error.to_string())?, registry.pinned())
             }
         };
         if self.checked.len() >= CHECKED_MAX {
             self.checked.clear();
         }
-        self.checked.insert(id);
+        self.checked.insert(named);
         let Some(first) = uses.first() else {
-            return Ok(());
+            return match named.id {
+                SchemaId::Number(_) => Ok(()),
+                SchemaId::Guid(_) => Err(String::from("the registry lists no subject for it")),
+            };
         };
         let added = self.add(
             &registry,
@@ -180,8 +188,15 @@ impl SourceSchemas {
                 )?;
             }
         }
-        self.checked.insert(registered.id);
+        let ids = (registered.guid.map(SchemaId::Guid).into_iter())
+            .chain([SchemaId::Number(registered.id)]);
+        self.checked.extend(
+            ids.flat_map(|id| [false, true].map(|may_be_integer| Named { id, may_be_integer })),
+        );
         found.push(SavedSchema {
+            is_deleted: role == Role::Named
+                && !live_versions(registry, subject)?.contains(&version),
+            compatibility: None,
             role,
             subject: subject.to_owned(),
             version,
@@ -191,4 +206,11 @@ impl SourceSchemas {
         });
         Ok(())
     }
+}
+
+fn live_versions(registry: &Registry, subject: &str) -> Result<BTreeSet<i32>, RegistryError> {
+    or_empty(registry.list(&format!(
+        "subjects/{}/versions?deleted=false",
+        segment(subject)
+    )))
 }

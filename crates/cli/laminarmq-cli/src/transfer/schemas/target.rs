@@ -7,16 +7,18 @@ use laminarmq_admin::Doubt;
 use laminarmq_client::Client;
 use laminarmq_control::topic_parts::TopicPart;
 use laminarmq_kafka::batch::NewRecord;
-use laminarmq_schema::{Definition, Part};
+use laminarmq_schema::{Definition, Part, SchemaId};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{self, Harmless};
 use serde_json::{Value, json};
 
-use super::{CHECKED_MAX, Role, SavedSchema, may_have_own_schemas, named_ids, uses};
+use super::{CHECKED_MAX, Named, Role, SavedSchema, may_have_own_schemas, named_ids};
 use crate::BrokerArgs;
 use crate::registry::{
     Registry, RegistryArgs, RegistryError, TargetRegistryArgs, or_empty, segment,
 };
+
+/// The HTTP status with which a registry rejects a version that is not compatible.
+const INCOMPATIBLE: u16 = 409;
 
 /// The flags that name the registry of the target.
 #[derive(Clone, Copy)]
@@ -50,7 +52,7 @@ pub(crate) struct TargetSchemas<'a> {
     registry: Option<Registry>,
     /// Whether the source does not say what its ids mean.
     is_undescribed: bool,
-    checked: HashSet<u32>,
+    checked: HashSet<Named>,
 }
 
 impl<'a> TargetSchemas<'a> {
@@ -107,16 +109,16 @@ impl<'a> TargetSchemas<'a> {
                 Role::Value => Part::Value.subject(self.topic),
                 Role::Reference | Role::Named => schema.subject.clone(),
             };
-            match schema.role {
-                Role::Named if is_present => {}
+            let carried = match schema.role {
+                Role::Named if is_present => Ok(()),
                 Role::Key | Role::Value if is_present => {
-                    add_to_subject(&registry, &subject, schema, schemas);
+                    add_to_subject(&registry, &subject, schema, schemas)
                 }
-                _ => {
-                    import(&registry, &subject, schema)
-                        .map_err(|error| rejected(schema, &error))?;
-                }
-            }
+                _ => import(&registry, &subject, schema),
+            };
+            carried
+                .and_then(|()| set_compatibility(&registry, &subject, schema))
+                .map_err(|error| rejected(schema, &error))?;
         }
         Ok(())
     }
@@ -137,7 +139,7 @@ impl<'a> TargetSchemas<'a> {
     /// Whether [`Self::provide`] is needed for this record even without schemas.
     #[inline]
     pub(crate) fn must_check(&self, record: &NewRecord<'_>) -> bool {
-        self.is_undescribed && named_ids(record).any(|id| !self.checked.contains(&id))
+        self.is_undescribed && named_ids(record).any(|named| !self.checked.contains(&named))
     }
 
     /// Without the schemas of the source, an id that the target knows may mean another schema, even in a subject of the same name.
@@ -147,13 +149,15 @@ impl<'a> TargetSchemas<'a> {
             return Ok(());
         }
         let registry = self.registry().await?;
-        for id in named_ids(record) {
-            let uses = uses(&registry, id).map_err(|error| {
+        for named in named_ids(record) {
+            let id = named.id;
+            let uses = named.uses(&registry, self.topic).map_err(|error| {
                 TopicPart::Schemas.doubt(format_args!(
                     "cannot look up the schema {id} in the target: {error}"
                 ))
             })?;
-            if let Some(other) = uses.first() {
+            // A GUID means the same in each registry.
+            if let (SchemaId::Number(_), Some(other)) = (id, uses.first()) {
                 let what = format_args!(
                     "records name the schema {id}, which is one of `{}` in the target, and may be another one in the source",
                     other.subject
@@ -165,7 +169,7 @@ impl<'a> TargetSchemas<'a> {
             if self.checked.len() >= CHECKED_MAX {
                 self.checked.clear();
             }
-            self.checked.insert(id);
+            self.checked.insert(named);
         }
         Ok(())
     }
@@ -212,30 +216,44 @@ fn is_same(left: &Definition, right: &Definition) -> bool {
     has_same_text && left.format == right.format && left.references == right.references
 }
 
-/// Registers a schema that the registry has already, which takes only the right to write. A subject whose latest version is not among
-/// `all` has a history of its own, and stays as it is.
-fn add_to_subject(registry: &Registry, subject: &str, schema: &SavedSchema, all: &[SavedSchema]) {
+/// Registers a schema that the registry has already, which takes only the right to write if it is compatible. A subject whose latest
+/// version is not among `all` has a history of its own, and stays as it is.
+fn add_to_subject(
+    registry: &Registry,
+    subject: &str,
+    schema: &SavedSchema,
+    all: &[SavedSchema],
+) -> Result<(), RegistryError> {
     let body = json!(schema.definition);
     if registry.look_up(subject, &body).is_ok() {
-        return;
+        return Ok(());
     }
-    let added = or_empty(registry.version(subject, None).map(Some)).and_then(|latest| {
-        let is_earlier =
-            |id| (all.iter()).any(|other| other.id == id && other.version < schema.version);
-        match latest {
-            Some(latest) if !is_earlier(latest.id) => Ok(()),
-            _ => registry.register(subject, &body).map(drop),
-        }
-    });
-    if let Err(error) = added {
-        output::warn(
-            Harmless::Advice,
-            format_args!(
-                "records can be read with the schema {}, but `{subject}` does not list it: {error}",
-                schema.id
-            ),
-        );
+    let is_earlier =
+        |id| (all.iter()).any(|other| other.id == id && other.version < schema.version);
+    match or_empty(registry.version(subject, None).map(Some))? {
+        Some(latest) if !is_earlier(latest.id) => Ok(()),
+        _ => match registry.register(subject, &body) {
+            Err(error) if error.status == Some(INCOMPATIBLE) => import(registry, subject, schema),
+            registered => registered.map(drop),
+        },
     }
+}
+
+/// A subject that has a level of its own keeps it.
+fn set_compatibility(
+    registry: &Registry,
+    subject: &str,
+    schema: &SavedSchema,
+) -> Result<(), RegistryError> {
+    let Some(level) = &schema.compatibility else {
+        return Ok(());
+    };
+    let path = format!("config/{}", segment(subject));
+    let present: Value = or_empty(registry.get(&path))?;
+    if present["compatibilityLevel"].is_null() {
+        registry.send::<Value>("PUT", &path, Some(&json!({ "compatibility": level })))?;
+    }
+    Ok(())
 }
 
 /// Registers a schema with its id and its version, for which the subject is in the mode IMPORT meanwhile.
@@ -260,11 +278,11 @@ fn import(registry: &Registry, subject: &str, schema: &SavedSchema) -> Result<()
     if let Some(guid) = schema.guid {
         body["guid"] = json!(guid);
     }
-    let imported = registry.send::<Value>(
-        "POST",
-        &format!("subjects/{}/versions", segment(subject)),
-        Some(&body),
-    );
+    let versions = format!("subjects/{}/versions", segment(subject));
+    let mut imported = registry.send::<Value>("POST", &versions, Some(&body));
+    if schema.is_deleted && imported.is_ok() {
+        imported = registry.send("DELETE", &format!("{versions}/{}", schema.version), None);
+    }
     // A run that was killed here has left the mode IMPORT.
     let restored = match before["mode"].as_str().filter(|mode| *mode != "IMPORT") {
         Some(mode) => set_mode(mode),
