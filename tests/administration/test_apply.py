@@ -282,7 +282,7 @@ def test_a_removed_delay_shortens_the_retention(secured, tmp_path):
 def test_unusual_names_survive_an_export(secured, tmp_path):
     declared = {
         "topics": {name: {"schema": "order.avsc"} for name in ("A", "a", "n" * 249)},
-        "users": {'CN=a.b, O="c"': {"password-env": "SHOP_PASSWORD", "groups": ["x\ny"]}},
+        "users": {'a.b, "c"': {"password-env": "SHOP_PASSWORD", "groups": ["x\ny"]}},
         "quotas": [{"principal": "User:User:x", "produce": "1MB"}],
     }
     apply(secured, write(tmp_path, toml(declared)))

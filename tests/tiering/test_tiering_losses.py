@@ -130,7 +130,7 @@ def test_no_consumer_skips_lost_offsets_while_the_store_is_away(node, lose):
         assert errors == [OFFSET_NOT_AVAILABLE] * 3
         assert wire.Connection(node, None).list_offset(TOPIC, EARLIEST)[0] != 0
         assert "wait for those of the last restore point" in node.run("cluster", "health", status=1).stdout
-        assert "unknown" in node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=false", status=1).stdout
+        assert "unknown" in node.run("topic", "alter-config", TOPIC, "-c", "remote.storage.enable=false", status=1).stderr
         admin = AdminClient(kafka_settings(node))
         [trim] = admin.delete_records([TopicPartition(TOPIC, 0, 500)], request_timeout=60).values()
         assert trim.exception().args[0].code() == OFFSET_NOT_AVAILABLE

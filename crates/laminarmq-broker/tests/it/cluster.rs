@@ -296,7 +296,16 @@ async fn create(client: &mut Client, topic: &str, partitions: i32, replicas: i16
         timeout_ms: 30_000,
         ..CreateTopicsRequest::default()
     };
-    let answer = client.ask(7, &request).await;
+    // Clients repeat a request that has arrived during an election.
+    let asking = async {
+        loop {
+            let answer = client.ask(7, &request).await;
+            if answer.topics[0].error_code != ErrorCode::NOT_CONTROLLER {
+                break answer;
+            }
+        }
+    };
+    let answer = in_time("a controller", asking).await;
     assert_eq!(answer.topics[0].error_code, ErrorCode::NONE, "{answer:?}");
 }
 

@@ -3,8 +3,8 @@
 use crate::common::exposition::Page;
 use crate::common::{self, batch, config, fetch_request, fixture_with, in_time, records, values};
 use laminarmq_broker::{Broker, BrokerConfig};
-use laminarmq_kafka::encode_request;
 use laminarmq_kafka::messages::FetchRequest;
+use laminarmq_kafka::{ErrorCode, encode_request};
 use std::fs::OpenOptions;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
@@ -69,7 +69,16 @@ async fn damaged_batch_that_this_process_wrote_is_an_error() {
     corrupt(fixture.dir.path(), &value);
     let data = client.fetch("t", 0, 0).await;
     assert!(data.records.is_empty() && !data.error_code.is_none());
-    assert_eq!(values(&client.fetch("t", 0, 1).await), ["last"]);
+    // The partition is opened again once the damage is known.
+    let fetching = async {
+        loop {
+            let data = client.fetch("t", 0, 1).await;
+            if data.error_code != ErrorCode::OFFSET_NOT_AVAILABLE {
+                break data;
+            }
+        }
+    };
+    assert_eq!(values(&in_time("the next batch", fetching).await), ["last"]);
 }
 
 /// The pages are cached, but an earlier process has written them.

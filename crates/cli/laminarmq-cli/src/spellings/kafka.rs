@@ -362,7 +362,10 @@ fn action(
             return Err(Failure::usage(what)
                 .hint("`laminarmq group describe NAME` shows the topics of a group"));
         }
-        ("topics", "--alter") if !has("--partitions") => &["topic", "alter-config"],
+        ("topics" | "configs", "--alter") if !has("--partitions") => {
+            words.push("--as-kafka".into());
+            &["topic", "alter-config"]
+        }
         ("topics", "--delete") => {
             by_pattern(&mut words);
             ours

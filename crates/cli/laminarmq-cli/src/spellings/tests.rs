@@ -181,7 +181,7 @@ fn whole_commands_of_kafka() {
         ("kafka-topics --list --json", "topic list --json"),
         (
             "kafka-configs --alter --entity-type topics --entity-name t --delete-config retention.ms",
-            "topic alter-config t --delete-config retention.ms",
+            "topic alter-config t --delete-config retention.ms --as-kafka",
         ),
         (
             "kafka-console-consumer --topic t --from-beginning",

@@ -50,6 +50,9 @@ pub(crate) struct AlterArgs {
         value_delimiter = ','
     )]
     unset: Vec<String>,
+    /// Without a terminal, only warn of losses: scripts for Kafka lower a retention in order to delete records
+    #[arg(long, hide = true)]
+    as_kafka: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
     #[command(flatten)]
@@ -144,7 +147,7 @@ async fn alter(
         .map_err(existing::failure)?;
     let given = changes.len();
     let ends_tiering = end::is_requested(before.as_deref().unwrap_or_default(), changes);
-    confirm_losses(client, topic, &before, changes, args.confirm).await?;
+    confirm_losses(client, topic, &before, changes, args).await?;
     if ends_tiering {
         end::confirm(client, topic, changes, args.confirm, args.json, out).await?;
     }
@@ -171,8 +174,9 @@ async fn confirm_losses(
     topic: &str,
     before: &Settings,
     changes: &[SettingChange],
-    confirm: ConfirmArgs,
+    args: &AlterArgs,
 ) -> Result<(), Failure> {
+    let confirm = args.confirm;
     let plan = losses::plan_change(client, ConfigTarget::Topic(topic.to_owned()), changes).await;
     let mut shown = plan.clone();
     // The end of tiering has a question of its own.
@@ -192,7 +196,12 @@ async fn confirm_losses(
     });
     let on_jobs = rows.filter_map(|row| row.effect_on_jobs());
     effects.extend(on_jobs.map(|effect| format!("topic `{topic}`: {effect}")));
-    if confirm.require_consent(&effects, question) == Decision::Declined {
+    let decision = if args.as_kafka {
+        confirm.warn_and_ask(&effects, question)
+    } else {
+        confirm.require_consent(&effects, question)
+    };
+    if decision == Decision::Declined {
         let what = format_args!("topic `{topic}` was not changed");
         return Err(Failure::failed(what).hint("to accept that, repeat the command with --yes"));
     }

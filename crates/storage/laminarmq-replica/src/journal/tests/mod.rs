@@ -411,8 +411,10 @@ fn erasure_removes_copies_only_after_their_checkpoint() {
         files.values().any(|file| has_record(&file.synced.borrow()))
     };
     let mut node = Node::with("abcd");
-    node.checkpoint();
+    // The next part begins before the release, and so takes the other file.
+    node.journal.begin_checkpoint();
     node.write("ef");
+    node.checkpoint();
     assert!(has_copy(&node, b'c'), "a released part stays in its file");
 
     node.journal.erase();
