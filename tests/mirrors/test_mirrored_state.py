@@ -187,7 +187,8 @@ def test_offsets_of_the_target_are_set_back_or_named(both):
     both.source.run("group", "delete", "deleted")
     with both.running():
         both.await_remark("only in the destination: `deleted`")
-        commit(both.target, "g", "t", 9)
+        # Without a leader epoch, the offset is not that of a consumer.
+        both.target.call("POST", "groups/g/offsets", {"offsets": [{"topic": "t", "partition": 0, "offset": 4}]})
         eventually("the offset of the source", lambda: committed(both.target, "g", "t").offset == 2, seconds=30)
     assert "`deleted`" in both.run("verify").stdout and "`deleted`" in both.promote("--force").stdout
 
