@@ -175,13 +175,8 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         return export.sink.abandon().and(Err(doubt.into()));
     }
     let all = human::plural(earlier.records + export.records, "record");
-    if let (Sink::Stdout(out), Err(_), 1..) = (&mut export.sink, &end, export.records) {
-        // If the output is broken, its reader knows that.
-        let _ = out.line(INCOMPLETE).and_then(|()| out.flush());
-    }
     let (Sink::File(file), Some(path)) = (export.sink, path) else {
-        let hint = "the output is incomplete; an export to a FILE can be continued";
-        end.map_err(|failure| failure.also(hint))?;
+        finish_output(end, export.records)?;
         output::note(format_args!("exported {all} of `{}`", args.topic));
         return check_complete("export", &open_transactions);
     };
@@ -195,6 +190,17 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     };
     report(args, path, &exported, clock::now() - start)?;
     check_complete("export", &exported.open_transactions)
+}
+
+/// Ends an export to standard output, which has got this number of `records`.
+fn finish_output(end: Result<(), Failure>, records: u64) -> Result<(), Failure> {
+    if end.is_err() && records > 0 {
+        let mut out = Out::stdout();
+        // If the output is broken, its reader knows that.
+        let _ = out.line(INCOMPLETE).and_then(|()| out.flush());
+    }
+    let hint = "the output is incomplete; an export to a FILE can be continued";
+    end.map_err(|failure| failure.also(hint))
 }
 
 /// Gives the file its name if the export has ended without an error. `all` says how many records it has.

@@ -107,18 +107,8 @@ pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let config = line.and_then(TopicConfig::from_line);
     let target = Target::find(&client, &args.topic, &args.parts).await?;
-    match &config {
-        Some(config) => check_target(args, &target, config).await?,
-        None if line.is_none() && file.is_none() && !target.exists() => {
-            let what = format_args!(
-                "standard input has no records, so `{}` is not created",
-                args.topic
-            );
-            return Err(Failure::failed(what)
-                .hint("check the command before the pipe, or use `laminarmq topic create`"));
-        }
-        None => {}
-    }
+    let is_empty_pipe = line.is_none() && file.is_none();
+    check_target(args, &target, config.as_ref(), is_empty_pipe).await?;
     add_former_name(args, &client, line).await?;
     let schemas = carry_schemas(args, &client, line, config.as_ref()).await?;
     let opening = open(
@@ -225,8 +215,20 @@ fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
 async fn check_target(
     args: &ImportArgs,
     target: &Target<'_>,
-    config: &TopicConfig,
+    config: Option<&TopicConfig>,
+    is_empty_pipe: bool,
 ) -> Result<(), Failure> {
+    if is_empty_pipe && !target.exists() {
+        let what = format_args!(
+            "standard input has no records, so `{}` is not created",
+            args.topic
+        );
+        return Err(Failure::failed(what)
+            .hint("check the command before the pipe, or use `laminarmq topic create`"));
+    }
+    let Some(config) = config else {
+        return Ok(());
+    };
     if config.has_finished_jobs && target.takes_jobs && !args.all_jobs {
         let what =
             "the export may have jobs that its queue had finished, which workers would run again";
