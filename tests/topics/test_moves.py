@@ -246,25 +246,25 @@ def test_schemas_arrive_with_their_history_and_integers_name_none(tmp_path):
 
 
 def test_repeated_copy_of_a_queue_fails_if_the_target_would_differ(node):
-    node.run("queue", "create", "repeated", "--max-deliveries", "1")
-    node.run("queue", "schedule", "set", "repeated", "yearly", "--cron", "0 0 29 2 *", "--value", "close")
-    node.run("queue", "send", "repeated", "--value", "failed")
-    work(node, "repeated", "false")
-    Queue(node, "repeated").reaches(dead=1)
-    command = ["topic", "copy", "repeated", "repeated-2"]
+    node.run("queue", "create", "recopied", "--max-deliveries", "1")
+    node.run("queue", "schedule", "set", "recopied", "yearly", "--cron", "0 0 29 2 *", "--value", "close")
+    node.run("queue", "send", "recopied", "--value", "failed")
+    work(node, "recopied", "false")
+    Queue(node, "recopied").reaches(dead=1)
+    command = ["topic", "copy", "recopied", "recopied-2"]
     node.run(*command)
-    node.run("queue", "schedule", "delete", "repeated", "yearly")
+    node.run("queue", "schedule", "delete", "recopied", "yearly")
     assert "--without schedules" in node.run(*command, status=1).stderr
-    node.run("queue", "redrive", "repeated")
-    assert "`dlq.repeated` has finished jobs" in node.run(*command, "--without", "schedules", status=1).stderr
+    node.run("queue", "redrive", "recopied")
+    assert "`dlq.recopied` has finished jobs" in node.run(*command, "--without", "schedules", status=1).stderr
 
 
 def test_copy_does_not_undo_the_move_of_a_job(node):
-    node.run("queue", "create", "moved", "-p", "1")
-    node.run("queue", "send", "moved", "--value", "reminder", "--delay", "1h")
-    node.run("topic", "copy", "moved", "moved-2")
-    node.run("queue", "run-now", "moved", "0-0")
-    assert "--without due-times" in node.run("topic", "copy", "moved", "moved-3", status=1).stderr
+    node.run("queue", "create", "hurried", "-p", "1")
+    node.run("queue", "send", "hurried", "--value", "reminder", "--delay", "1h")
+    node.run("topic", "copy", "hurried", "hurried-2")
+    node.run("queue", "run-now", "hurried", "0-0")
+    assert "--without due-times" in node.run("topic", "copy", "hurried", "hurried-3", status=1).stderr
 
 
 def test_import_fails_after_a_failed_export(node):

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use laminarmq_admin::ListedGroup;
-use laminarmq_client::{
-    AnnotatedOffsets, Checkpoint, Client, ClientError, Committer, Coordinator, SHARE,
-};
+use laminarmq_client::{AnnotatedOffsets, Client, ClientError, Committer, Coordinator, SHARE};
 use laminarmq_control::mirrors::{CLIENT_ID, Remark};
 use laminarmq_kafka::ErrorCode;
 
@@ -35,7 +33,7 @@ struct Before {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
     None,
-    HadMembers,
+    HadConsumers,
     HasMembers,
 }
 
@@ -43,15 +41,26 @@ impl Usage {
     pub(super) fn of(listed: Option<&ListedGroup>) -> Self {
         match listed {
             Some(group) if group.has_members() == Some(true) => Self::HasMembers,
-            Some(group) if !group.protocol_type.is_empty() => Self::HadMembers,
+            Some(group) if !group.protocol_type.is_empty() => Self::HadConsumers,
             _ => Self::None,
         }
     }
-}
 
-/// Whether a consumer of the target has committed one of these offsets, also one that is no member. A mirror commits no leader epoch.
-pub(super) fn is_of_a_consumer(offsets: &BTreeMap<i32, (Checkpoint, String)>) -> bool {
-    offsets.values().any(|(at, _)| at.leader_epoch.is_some())
+    /// Also counts a consumer that was no member. Its offsets of a mirrored topic have a leader epoch, unlike those of the mirror.
+    pub(super) async fn with_commits(
+        self,
+        group: &Coordinator,
+        is_mirrored: impl Fn(&str) -> bool,
+    ) -> Result<Self, ClientError> {
+        if self != Self::None {
+            return Ok(self);
+        }
+        let mut commits = group.commits(None).await?;
+        commits.retain(|topic, _| is_mirrored(topic));
+        let mut offsets = commits.values().flat_map(BTreeMap::values);
+        let has_epoch = offsets.any(|(at, _)| at.leader_epoch.is_some());
+        Ok(if has_epoch { Self::HadConsumers } else { self })
+    }
 }
 
 /// Fails if a coordinator does not respond.
@@ -224,13 +233,12 @@ impl Group<'_> {
             self.before = Before::default();
             return Ok(None);
         }
-        if self.usage == Usage::None && !ahead_of(&present, &offsets).is_empty() {
-            let commits = self.coordinator().commits(None).await?;
-            if (commits.iter())
-                .any(|(topic, it)| present.contains_key(topic) && is_of_a_consumer(it))
-            {
-                self.usage = Usage::HadMembers;
-            }
+        if !ahead_of(&present, &offsets).is_empty() {
+            let is_mirrored = |topic: &str| present.contains_key(topic);
+            self.usage = self
+                .usage
+                .with_commits(&self.coordinator(), is_mirrored)
+                .await?;
         }
         if let Some(remark) = self.conflict(&offsets, &present) {
             return Ok(Some(remark));
@@ -272,7 +280,7 @@ impl Group<'_> {
         Ok(present)
     }
 
-    /// Of a group that has had members in both clusters, the progress in the target is only replaced if the group has moved in the
+    /// Of a group that has had consumers in both clusters, the progress in the target is only replaced if the group has moved in the
     /// source since.
     fn conflict(
         &mut self,

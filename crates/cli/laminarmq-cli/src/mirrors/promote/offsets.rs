@@ -75,7 +75,7 @@ async fn own_offsets(
     .await
 }
 
-/// Without `--rewind`, a group only moves forward in the target.
+/// Without `--rewind`, a group that has had consumers in the target only moves forward.
 pub(super) async fn plan_groups(
     mirror: &Mirror,
     state: &SourceState,
@@ -89,16 +89,19 @@ pub(super) async fn plan_groups(
         commits: Vec::new(),
     };
     for (name, offsets) in &state.groups {
-        let usage = Usage::of(in_target.get(name));
+        let coordinator = Coordinator::shared(&mirror.target.client, name, CLIENT_ID);
+        let mut usage = Usage::of(in_target.get(name));
+        if matches!(offsets, Offsets::Consumer(_)) && in_target.contains_key(name) {
+            let is_promoted = |topic: &str| state.ends.contains_key(topic);
+            usage = usage.with_commits(&coordinator, is_promoted).await?;
+        }
         let due = match offsets {
             // Jobs are copied also while workers wait in the target.
             Offsets::Share(_) if mirror.copies_jobs() => continue,
             Offsets::Share(_) => AnnotatedOffsets::new(),
-            Offsets::Consumer(wanted) if !in_target.contains_key(name) => wanted.clone(),
+            Offsets::Consumer(wanted) if usage == Usage::None => wanted.clone(),
             Offsets::Consumer(wanted) => {
-                let mut present = Coordinator::shared(&mirror.target.client, name, CLIENT_ID)
-                    .committed_with_metadata(None)
-                    .await?;
+                let mut present = coordinator.committed_with_metadata(None).await?;
                 present.retain(|topic, _| state.ends.contains_key(topic));
                 let is_ahead = !ahead_of(&present, wanted).is_empty();
                 if is_ahead && !plan.ahead.contains(name) {
@@ -106,7 +109,6 @@ pub(super) async fn plan_groups(
                 }
                 match ahead_of(wanted, &present) {
                     _ if is_ahead && args.rewind => wanted.clone(),
-                    _ if !is_ahead && usage == Usage::None => wanted.clone(),
                     ahead if ahead.is_empty() => continue,
                     ahead => ahead,
                 }
@@ -159,14 +161,23 @@ pub(super) async fn check_tried_groups(
 ) -> Result<Option<String>, Doubt> {
     let mut tried = Vec::new();
     for (name, group) in groups::list(target).await.unwrap_or_default() {
-        let usage = Usage::of(Some(&group));
-        if group.protocol_type == SHARE || usage == Usage::HasMembers {
+        if group.protocol_type == SHARE {
             continue;
         }
         let coordinator = Coordinator::shared(target, &name, CLIENT_ID);
-        let commits = coordinator.commits(None).await.unwrap_or_default();
-        let mut offsets = views.iter().filter_map(|view| commits.get(&view.topic));
-        if offsets.any(|it| usage == Usage::HadMembers || groups::is_of_a_consumer(it)) {
+        let is_mirrored = |topic: &str| views.iter().any(|view| view.topic == topic);
+        let usage = Usage::of(Some(&group))
+            .with_commits(&coordinator, is_mirrored)
+            .await;
+        if !matches!(usage, Ok(Usage::HadConsumers)) {
+            continue;
+        }
+        let offsets = coordinator.committed_with_metadata(None).await;
+        if offsets
+            .unwrap_or_default()
+            .keys()
+            .any(|topic| is_mirrored(topic))
+        {
             tried.push(name);
         }
     }
