@@ -52,6 +52,7 @@ def test_apply_does_not_choose_between_two_passwords(secured, tmp_path):
         assert "--set-passwords" in run_as(secured, ADMIN, "apply", str(file), *flags, status=1).stderr
     assert "wrong password" not in secured.log() and not secured.audit_lines(claimed_user="declared")
     run_as(secured, ADMIN, "apply", str(file), "--set-passwords")
+    assert "no changes" in run_as(secured, ADMIN, "apply", str(file), "--set-passwords").stdout
     run_as(secured, ADMIN, "apply", str(file), "--check")
     password.unlink()
     assert "cannot be compared" in run_as(secured, ADMIN, "apply", str(file), status=1).stderr

@@ -270,7 +270,7 @@ def test_copy_does_not_undo_the_move_of_a_job(node):
 def test_import_fails_after_a_failed_export(node):
     node.run("topic", "import", "never-exported", input="", status=1)
     assert node.send("GET", "/v1/topics/never-exported").status == 404
-    node.run("produce", "cut", "-p", "0", "--value", "whole")
+    node.run("produce", "cut", "-p", "0", input="first\nsecond\n")
     producer = Producer(kafka_settings(node))
     producer.produce("cut", partition=0, value=b"x", headers=[("__value_schema_id", b"\x01" + uuid.UUID(int=7).bytes)])
     assert producer.flush(60) == 0

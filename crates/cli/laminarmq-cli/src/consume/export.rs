@@ -44,8 +44,9 @@ transaction holds back records.
 The file also has the configs and the schemas of the topic, and the settings and the schedules of a
 queue. It cannot have dead letters: export `dlq.NAME` too, and add --without dead-letters.";
 
-/// The last line of an export to standard output that has failed. It is no record, so an import of that output fails too.
-const INCOMPLETE: &str = "this export is incomplete";
+/// Standard output gets the end of a line only with the next one, or once the export is complete. After a failure or a kill, its last
+/// line is therefore no record, and an import of it fails too.
+const LINE_END: &[u8] = b"}\n";
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 256 * 1024;
@@ -176,7 +177,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     }
     let all = human::plural(earlier.records + export.records, "record");
     let (Sink::File(file), Some(path)) = (export.sink, path) else {
-        finish_output(end, export.records)?;
+        finish_output(end, &export.buffer)?;
         output::note(format_args!("exported {all} of `{}`", args.topic));
         return check_complete("export", &open_transactions);
     };
@@ -192,15 +193,12 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     check_complete("export", &exported.open_transactions)
 }
 
-/// Ends an export to standard output, which has got this number of `records`.
-fn finish_output(end: Result<(), Failure>, records: u64) -> Result<(), Failure> {
-    if end.is_err() && records > 0 {
-        let mut out = Out::stdout();
-        // If the output is broken, its reader knows that.
-        let _ = out.line(INCOMPLETE).and_then(|()| out.flush());
-    }
+/// Ends an export to standard output with the `rest` of its last line.
+fn finish_output(end: Result<(), Failure>, rest: &[u8]) -> Result<(), Failure> {
     let hint = "the output is incomplete; an export to a FILE can be continued";
-    end.map_err(|failure| failure.also(hint))
+    end.map_err(|failure| failure.also(hint))?;
+    let mut out = Out::stdout();
+    out.bytes(rest).and_then(|()| out.flush())
 }
 
 /// Gives the file its name if the export has ended without an error. `all` says how many records it has.
@@ -390,14 +388,16 @@ impl Export {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
+        let mut length = self.buffer.len();
         let written = match &mut self.sink {
             Sink::Stdout(out) => {
-                let written = out.bytes(&self.buffer).and_then(|()| out.flush());
-                written.map(|()| self.buffer.len())
+                length = length.saturating_sub(LINE_END.len());
+                let written = out.bytes(&self.buffer[..length]).and_then(|()| out.flush());
+                written.map(|()| length)
             }
             Sink::File(file) => file.write(&self.buffer),
         };
-        self.buffer.clear();
+        self.buffer.drain(..length);
         self.bytes += written? as u64;
         Ok(())
     }

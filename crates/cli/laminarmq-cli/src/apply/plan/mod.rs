@@ -225,7 +225,9 @@ impl Plan {
         topics::compare(&mut plan, &state, declared);
         schedules::compare(&mut plan, &state, declared, options);
         access::compare(&mut plan, &state, &declared.access, &protected, options);
-        if !options.sets_passwords {
+        if options.sets_passwords {
+            passwords::skip_unchanged(&mut plan, &session.admin, &state, &declared.access).await;
+        } else {
             passwords::compare(&mut plan, &session.admin, &state, &declared.access, options).await;
         }
         if let Some(file) = &declared.unread {

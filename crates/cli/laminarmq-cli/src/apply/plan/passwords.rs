@@ -1,11 +1,16 @@
 //! Compares the passwords of existing users with the declared ones. Either of two different ones may be the one that has leaked, so
 //! `--set-passwords` decides.
 
+use std::collections::BTreeSet;
+
 use laminarmq_admin::{Admin, users};
 
-use super::{Options, Plan, reason};
+use super::{Action, Options, Plan, reason};
 use crate::apply::file::access::{Access, Password};
 use crate::apply::state::State;
+
+/// SCRAM-SHA-256 and SCRAM-SHA-512.
+const MECHANISMS: usize = 2;
 
 pub(super) async fn compare(
     plan: &mut Plan,
@@ -58,4 +63,32 @@ pub(super) async fn compare(
     plan.warnings.push(format!(
         "existing users keep their passwords, which may differ from the declared ones: {uncompared}"
     ));
+}
+
+/// For `--set-passwords`: leaves out the users that have the declared password for each mechanism, so that the plan shows whose
+/// connections end. Without a comparison, all passwords are set.
+pub(super) async fn skip_unchanged(
+    plan: &mut Plan,
+    admin: &Admin,
+    state: &State,
+    declared: &Access,
+) {
+    let Ok(present) = &state.users else {
+        return;
+    };
+    let is_complete = |name: &str| present.get(name).is_some_and(|it| it.len() == MECHANISMS);
+    let existing = declared.users.iter().filter(|(name, _)| is_complete(name));
+    let passwords =
+        Vec::from_iter(existing.filter_map(|(name, user)| {
+            Some((name.as_str(), user.password.as_ref()?.read().ok()?))
+        }));
+    let mut same = Vec::from_iter(passwords.iter().map(|(name, password)| (*name, password)));
+    let Ok(Some(differing)) = users::with_other_passwords(admin, &same).await else {
+        return;
+    };
+    same.retain(|(name, _)| !differing.contains(*name));
+    let same = BTreeSet::from_iter(same.into_iter().map(|(name, _)| name));
+    plan.steps.retain(|step| {
+        !matches!(step.action, Action::Password(_)) || !same.contains(step.name.as_str())
+    });
 }
