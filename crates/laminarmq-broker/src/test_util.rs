@@ -42,9 +42,6 @@ impl<R: AsyncRead + Unpin> Frames<R> {
     ///
     /// Describes why no more frames can be read.
     pub async fn next(&mut self) -> Result<Option<Bytes>, String> {
-        if let Some(frame) = self.0.ready() {
-            return Ok(Some(frame.bytes));
-        }
         let frame = self.0.next().await.map_err(|error| error.to_string())?;
         Ok(frame.map(|frame| frame.bytes))
     }

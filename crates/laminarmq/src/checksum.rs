@@ -2,6 +2,7 @@
 //!
 //! Only values can have a different one, see [`ValueChecksum`].
 
+mod combine;
 #[cfg(target_arch = "x86_64")]
 mod short;
 
@@ -9,6 +10,9 @@ use std::fmt;
 use std::hash::Hasher;
 
 use crc_fast::{CrcAlgorithm, Digest};
+
+use crate::record::Appendable;
+use combine::crc32c_combine;
 
 /// CRC-32C of `bytes`.
 #[inline]
@@ -151,6 +155,20 @@ impl ValueChecksum {
         }
     }
 
+    /// Checksum of the value of a record. The bytes whose checksum the record knows are not read.
+    #[inline]
+    pub(crate) fn of_record(self, record: &impl Appendable) -> u64 {
+        let pieces = record.pieces();
+        let (Sum::Crc32c, Some((head, of_rest))) = (self.0, record.known_checksum()) else {
+            return self.of_pieces(pieces.as_ref());
+        };
+        let rest_length = u32::try_from(record.value_bytes() - head.len() as u64);
+        let rest_length = rest_length.expect("callers check the record's length");
+        let checksum = u64::from(crc32c_combine(crc32c(head), of_rest, rest_length));
+        debug_assert_eq!(checksum, self.of_pieces(pieces.as_ref()));
+        checksum
+    }
+
     /// Checksum of a value in several buffers.
     #[inline]
     pub(crate) fn of_pieces(self, pieces: &[&[u8]]) -> u64 {
@@ -158,7 +176,7 @@ impl ValueChecksum {
             (_, [piece]) => self.of(piece),
             (Sum::Crc32c, _) => {
                 let append = |sum, piece: &&[u8]| crc32c_append(sum, piece);
-                u64::from(pieces.iter().fold(0, append))
+                u64::from(pieces.iter().filter(|it| !it.is_empty()).fold(0, append))
             }
 
             // Hashers may return a different result if the same bytes arrive in other portions.

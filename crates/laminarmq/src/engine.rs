@@ -77,7 +77,7 @@ pub use crate::log::{
     SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog, SurveyedSegment,
     SyncDone, SyncTicket, TailPosition,
 };
-pub use crate::record::{Append, EntryInfo, LostRecords, Recovery, SegmentInfo};
+pub use crate::record::{Append, Appendable, EntryInfo, LostRecords, Recovery, SegmentInfo};
 pub use crate::stored::{
     Finding, FooterState, Inspection, Progress, Report, Severity, StoredLog, StoredRecords,
     StoredSegment,

@@ -32,11 +32,13 @@ pub struct Append<'a> {
 impl Append<'_> {
     /// Length of the whole value in bytes.
     #[must_use]
+    #[inline]
     pub fn value_len(&self) -> u64 {
         self.value.iter().map(|piece| piece.len() as u64).sum()
     }
 
     /// The caller's fields in a chunk header. Flags, length and checksum are not set yet.
+    #[inline]
     pub(crate) fn chunk_header(&self, index: u64, durable: u64, link: u32) -> ChunkHeader {
         ChunkHeader {
             flags: 0,
@@ -51,6 +53,39 @@ impl Append<'_> {
             term: self.term,
             link,
         }
+    }
+}
+
+/// A record to append, in the caller's own type; see [`Log::append_from`](crate::Log::append_from).
+pub trait Appendable {
+    /// All but the value, which is ignored.
+    fn fields(&self) -> Append<'_>;
+
+    /// The buffers of the value, in order.
+    fn pieces(&self) -> impl AsRef<[&[u8]]>;
+
+    /// The first bytes of the value, and the CRC-32C of all others, which the log then need not compute. If it is wrong, a
+    /// development build panics, and in any other build each read reports the record as corrupt.
+    fn known_checksum(&self) -> Option<(&[u8], u32)> {
+        None
+    }
+
+    /// Length of the whole value in bytes.
+    fn value_bytes(&self) -> u64 {
+        let pieces = self.pieces();
+        pieces.as_ref().iter().map(|piece| piece.len() as u64).sum()
+    }
+}
+
+impl Appendable for Append<'_> {
+    #[inline]
+    fn fields(&self) -> Append<'_> {
+        *self
+    }
+
+    #[inline]
+    fn pieces(&self) -> impl AsRef<[&[u8]]> {
+        self.value
     }
 }
 

@@ -423,7 +423,7 @@ impl World {
             } => self.on_mirror_appended(call, &appended)?,
             Output::Backup(output) => output.deliver(),
             Output::TrimPreview { reply, result } => reply(result),
-            Output::Compactable { reply, result } => reply(result),
+            Output::Compactable { reply, result } => reply(*result),
             Output::Installed { reply, result } => reply(result),
             Output::Queue(group, output) => self.on_queue_output(id, group, *output)?,
             Output::Inquire(group, inquiry) => self.inquire(id, group, *inquiry),

@@ -59,7 +59,7 @@ pub(super) struct Caching {
 pub(super) struct Usage {
     /// The sum of their shares.
     bytes: u64,
-    /// By the number of their last use.
+    /// By the number of a use. A later one moves a partition only when it would be evicted, so that it costs no change of the map.
     order: BTreeMap<u64, GroupId>,
     uses: u64,
 }
@@ -69,35 +69,54 @@ pub(super) struct Usage {
 pub(super) struct Share {
     bytes: u64,
     used_at: u64,
+    /// Its key in the order.
+    listed_at: u64,
 }
 
 impl Usage {
     /// Sets the size of a share, and makes it the most recently used one.
+    #[inline]
     pub(super) fn touch(&mut self, group: GroupId, share: &mut Share, bytes: u64) {
-        self.shrink(share, 0);
-        if bytes > 0 {
-            self.uses += 1;
-            self.bytes += bytes;
-            self.order.insert(self.uses, group);
-            *share = Share {
-                bytes,
-                used_at: self.uses,
-            };
+        if bytes == 0 {
+            return self.shrink(share, 0);
         }
+        self.uses += 1;
+        share.used_at = self.uses;
+        if share.bytes == 0 {
+            self.list(group, share);
+        }
+        self.bytes = self.bytes - share.bytes + bytes;
+        share.bytes = bytes;
+    }
+
+    fn list(&mut self, group: GroupId, share: &mut Share) {
+        share.listed_at = share.used_at;
+        self.order.insert(share.listed_at, group);
+    }
+
+    /// Returns whether a [victim](Self::victim) was used since it got its place, and then moves it to the right one.
+    pub(super) fn spare_if_used(&mut self, group: GroupId, share: &mut Share) -> bool {
+        let is_used = share.used_at != share.listed_at;
+        if is_used {
+            self.order.remove(&share.listed_at);
+            self.list(group, share);
+        }
+        is_used
     }
 
     /// Lowers a share to at most this size. That is not a use.
+    #[inline]
     pub(super) fn shrink(&mut self, share: &mut Share, bytes: u64) {
         if bytes < share.bytes {
             self.bytes -= share.bytes - bytes;
             share.bytes = bytes;
             if bytes == 0 {
-                self.order.remove(&share.used_at);
+                self.order.remove(&share.listed_at);
             }
         }
     }
 
-    /// Above the limit: the least recently used partition, and the excess in bytes.
+    /// Above the limit: the first partition in the order, and the excess in bytes.
     pub(super) fn victim(&self, limit: u64) -> Option<(GroupId, u64)> {
         let excess = self.bytes.checked_sub(limit).filter(|it| *it > 0)?;
         self.order.values().next().map(|group| (*group, excess))

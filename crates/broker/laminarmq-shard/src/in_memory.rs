@@ -32,7 +32,8 @@ impl<O: ShardTypeConfig> Shard<O> {
     /// As [`Self::step`], as far as that uses no file.
     pub fn step_in_memory(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) -> Remainder<O> {
         let _ban = DiskBan::begin();
-        let is_free = self.rejection().is_none() && self.pause.is_none() && self.dirty.is_empty();
+        let is_free =
+            self.rejection().is_none() && self.pause.is_none() && !self.partitions.may_be_dirty();
         if !is_free || input.batch_bytes() > BATCH_BYTES_MAX {
             return Remainder {
                 input: Some(input),
@@ -40,11 +41,12 @@ impl<O: ShardTypeConfig> Shard<O> {
             };
         }
         let input = self.take_in_memory(input, out);
-        while let Some(&group) = self.dirty.first()
-            && self.settle_in_memory(group, out)
+        while let Some(position) = self.partitions.next_dirty()
+            && self.settle(position, Reach::Memory, out)
         {}
-        let is_finished =
-            self.dirty.is_empty() && self.rejection().is_none() && self.evict(Reach::Memory);
+        let is_finished = !self.partitions.may_be_dirty()
+            && self.rejection().is_none()
+            && self.evict(Reach::Memory);
         Remainder {
             input,
             is_unfinished: !is_finished,
@@ -109,6 +111,8 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     /// Returns whether the partition has no work left.
     fn settle_in_memory(&mut self, group: GroupId, out: &mut Vec<Output<O>>) -> bool {
-        !self.dirty.remove(&group) || self.settle(group, Reach::Memory, out)
+        self.partitions.find(group).is_none_or(|position| {
+            !self.partitions.take_mark(position) || self.settle(position, Reach::Memory, out)
+        })
     }
 }

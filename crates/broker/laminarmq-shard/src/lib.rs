@@ -28,6 +28,7 @@ pub mod link;
 mod log_size;
 mod output;
 mod partition;
+mod partitions;
 mod producer_share;
 pub mod queues;
 mod reclaim;

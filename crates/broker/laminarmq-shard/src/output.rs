@@ -91,7 +91,7 @@ pub enum Output<O: ShardTypeConfig> {
         /// Receives the result.
         reply: DescribeReply,
         /// The result.
-        result: Result<ReplicaDescription, ShardError>,
+        result: Box<Result<ReplicaDescription, ShardError>>,
     },
     /// The segments of which a trim would delete entries.
     TrimPreview {
@@ -105,7 +105,7 @@ pub enum Output<O: ShardTypeConfig> {
         /// Receives the result.
         reply: CompactableReply<O::Env>,
         /// The result.
-        result: Result<CompactableSegments<O::Env>, ShardError>,
+        result: Box<Result<CompactableSegments<O::Env>, ShardError>>,
     },
     /// The next segment to scrub.
     Scrub {
@@ -197,6 +197,8 @@ pub enum Output<O: ShardTypeConfig> {
     Inquire(GroupId, Box<Inquiry>),
     /// An action for the share groups of a partition.
     Queue(GroupId, Box<QueueOutput<O>>),
+    /// Nothing. The caller may leave it in the place of an output that it has taken, which is cheaper than closing the gap.
+    Taken,
     /// A tick was processed.
     Ticked,
     /// At that tick, a partition had work that needs further ticks even without other nodes.

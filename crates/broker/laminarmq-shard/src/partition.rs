@@ -12,12 +12,15 @@ mod members;
 mod nodes;
 mod power_loss;
 mod producer_limit;
+mod proposals;
 mod room;
 mod sequence_gaps;
 mod status;
 
 use self::power_loss::PowerLoss;
 use self::producer_limit::ProducerAccount;
+use self::proposals::Proposals;
+pub(crate) use self::proposals::Waiting;
 use self::sequence_gaps::SequenceGaps;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
@@ -28,7 +31,7 @@ use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime, Since};
 use super::watched_trims::{Stall, TrimCause, WatchedTrims};
 use super::{
-    Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
+    Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
     ReadFrom, Readiness, ShardTypeConfig, retention,
 };
 use crate::backup::hold::BackupHold;
@@ -42,7 +45,8 @@ use bytes::Bytes;
 use laminarmq::SegmentInfo;
 use laminarmq_replica::{
     ConfigError, DoubtOutcome, Fatal, FetchPlan, GroupId, Offset, OffsetAnswer, OffsetQuery,
-    PersistDone, Replica, ReplicaDescription, Term, Token, TrimProposed, TrimTo, Tuning,
+    PersistDone, Replica, ReplicaDescription, SteadyState, Term, Token, TrimProposed, TrimTo,
+    Tuning,
 };
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
@@ -50,15 +54,14 @@ use laminarmq_types::moves::Target;
 use laminarmq_types::restore::offset_after_loss;
 use laminarmq_types::retention::Retention;
 use laminarmq_types::tiering::StoreState;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// See the module documentation.
 pub(super) struct Partition<O: ShardTypeConfig> {
     pub(crate) group: GroupId,
     pub(crate) replica: Replica<O::Env>,
-    /// Pending proposals by token. Tokens increase in proposal order.
-    pub(crate) waiting: BTreeMap<Token, Waiting<O>>,
+    pub(crate) waiting: Proposals<O>,
     /// Appends for which the replica had no room, oldest first. Later appends must not be appended before
     /// them. Bounded by the request bytes in flight: each append holds its frame's share.
     pub(crate) backlog: VecDeque<Append<O>>,
@@ -75,6 +78,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     assigning: Option<(Readiness, O::ChangeReply)>,
     /// The last published status.
     reported: Option<PartitionStatus>,
+    /// That of the replica when `reported` was last compared with all of the status, unless other inputs than batches have come since.
+    pub(crate) steady: Option<SteadyState>,
     /// For a group with a state machine: the last reported leadership, as the term in which this replica
     /// leads.
     reported_leadership: Option<Option<Term>>,
@@ -133,22 +138,6 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     handover_ticks: u32,
 }
 
-pub(crate) enum Waiting<O: ShardTypeConfig> {
-    Append {
-        ack: Ack,
-        reply: O::AppendReply,
-        duplicates: laminarmq_replica::queues::DuplicateIds,
-    },
-    /// A proposal for whose commit no client waits.
-    Answered,
-    Command {
-        reply: O::CommandReply,
-    },
-    Trim {
-        reply: O::TrimReply,
-    },
-}
-
 pub(crate) type Outputs<O> = Vec<Output<O>>;
 
 impl<O: ShardTypeConfig> Partition<O> {
@@ -168,13 +157,14 @@ impl<O: ShardTypeConfig> Partition<O> {
             power_loss: PowerLoss::at_open(&replica),
             group,
             replica,
-            waiting: BTreeMap::new(),
+            waiting: Proposals::NONE,
             backlog: VecDeque::new(),
             backlog_ticks: 0,
             has_room_for_backlog: false,
             delayed: DelayedAppends::NONE,
             assigning: Some((answer, reply)),
             reported: None,
+            steady: None,
             reported_leadership: None,
             in_sync: InSync::default(),
             isr_shrank: false,
@@ -418,6 +408,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.continue_after_election(offset_after_loss);
     }
 
+    #[inline]
     pub(super) fn persisted(&mut self, done: PersistDone) -> Result<(), Fatal> {
         self.persisting = false;
         self.replica.on_persisted(done)
@@ -505,7 +496,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             ShardError::Failed => ShardError::Failed,
             _ => ShardError::Unconfirmed,
         };
-        for waiting in std::mem::take(&mut self.waiting).into_values() {
+        for waiting in self.waiting.remove_all() {
             waiting.refuse(unconfirmed.clone(), out);
         }
         for delayed in self.delayed.take(|_| true) {
@@ -536,35 +527,6 @@ impl<O: ShardTypeConfig> Partition<O> {
             "no request is pending"
         );
         self.replica
-    }
-}
-
-impl<O: ShardTypeConfig> Waiting<O> {
-    /// For an entry without jobs.
-    pub(crate) fn append(ack: Ack, reply: O::AppendReply) -> Self {
-        Self::Append {
-            ack,
-            reply,
-            duplicates: Box::default(),
-        }
-    }
-
-    fn refuse(self, error: ShardError, out: &mut Outputs<O>) {
-        match self {
-            Waiting::Append { reply, .. } => out.push(Output::Appended {
-                reply,
-                result: Err(error),
-            }),
-            Waiting::Command { reply } => out.push(Output::Proposed {
-                reply,
-                result: Err(error),
-            }),
-            Waiting::Trim { reply } => out.push(Output::Trimmed {
-                reply,
-                result: Err(error),
-            }),
-            Waiting::Answered => {}
-        }
     }
 }
 

@@ -9,26 +9,29 @@ use super::{
     TransactionInput,
 };
 use crate::backup::step::Pause;
+use crate::envelope::Envelope;
 use crate::output::ShardFailure;
+use crate::partitions::{Partitions, Position};
 use crate::queues::share_groups::{Outbox, QueueResources};
 use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
 use laminarmq_replica::import::Import;
-use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Reach, Replica, Token};
+use laminarmq_replica::{
+    Effects, Fatal, FetchPlan, GroupId, LogIndex, PeerBody, PersistDone, Reach, Replica, Token,
+};
 use laminarmq_types::ShardError;
 use laminarmq_types::ids::NodeId;
 use laminarmq_types::tiering::{SecuredTier, StoreState, TierCheck};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Owns partitions. See the [module documentation](super).
 pub struct Shard<O: ShardTypeConfig> {
-    /// Boxed, because the nodes of the map are half empty.
-    pub(crate) partitions: BTreeMap<GroupId, Box<Partition<O>>>,
+    pub(crate) partitions: Partitions<O>,
     caches: Caches,
-    /// Partitions that received an input and have not processed it yet.
-    pub(crate) dirty: BTreeSet<GroupId>,
+    /// Memory that the rounds of all partitions reuse.
+    effects: Effects<O::Env>,
     /// The last token that was assigned. Tokens are unique within the shard.
     pub(crate) token: Token,
     /// Removed partitions whose last job is in flight.
@@ -71,9 +74,9 @@ impl<O: ShardTypeConfig> Shard<O> {
     /// Creates a shard without partitions on this disk.
     pub fn on(space: Arc<dyn DiskSpace>) -> Self {
         Self {
-            partitions: BTreeMap::new(),
+            partitions: Partitions::default(),
             caches: Caches::new(CacheLimits::NONE),
-            dirty: BTreeSet::new(),
+            effects: Effects::default(),
             token: Token(0),
             removing: BTreeMap::new(),
             space,
@@ -114,7 +117,7 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     /// The replica of a partition, for checks of a simulation.
     pub fn replica(&self, group: GroupId) -> Option<&Replica<O::Env>> {
-        self.partitions.get(&group).map(|it| it.replica())
+        self.partitions.get(group).map(Partition::replica)
     }
 
     /// Whether the shard is closed and accepts no more inputs.
@@ -129,8 +132,8 @@ impl<O: ShardTypeConfig> Shard<O> {
         for input in inputs {
             self.take(input, out);
         }
-        while let Some(group) = self.dirty.pop_first() {
-            self.settle(group, Reach::Disk, out);
+        while let Some(position) = self.partitions.next_dirty() {
+            self.settle(position, Reach::Disk, out);
         }
         if self.rejection().is_none() {
             self.evict(Reach::Disk);
@@ -145,14 +148,14 @@ impl<O: ShardTypeConfig> Shard<O> {
             partitions, caches, ..
         } = self;
         while let Some((group, excess)) = caches.tails.victim(caches.limits.tail_bytes) {
-            let partition = partitions.get_mut(&group).expect(LISTED);
+            let partition = partitions.get_mut(group).expect(LISTED);
             partition.evict_batches(excess, caches);
         }
         while let Some((group, _)) = caches.indexes.victim(caches.limits.index_bytes) {
             if reach == Reach::Memory {
                 return false;
             }
-            let partition = partitions.get_mut(&group).expect(LISTED);
+            let partition = partitions.get_mut(group).expect(LISTED);
             partition.evict_index_entries(caches);
         }
         true
@@ -164,9 +167,9 @@ impl<O: ShardTypeConfig> Shard<O> {
             return;
         }
         let before = std::mem::replace(&mut self.state, State::Failed);
-        self.dirty.clear();
+        while self.partitions.next_dirty().is_some() {}
         self.resume(out);
-        for partition in self.partitions.values_mut() {
+        for partition in self.partitions.iter_mut() {
             partition.refuse_all(&ShardError::Failed, out);
         }
         if let State::Closing(reply) = before {
@@ -187,9 +190,21 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    /// The inputs that each batch causes come first, so that they do not pay for the stack of the others.
+    #[inline(always)]
     pub(crate) fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
+            Input::Append(append) => self.append(append, out),
+            Input::Persisted { group, done } => self.persisted(group, done, out),
+            other => self.take_other(other, out),
+        }
+    }
+
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    #[inline(never)]
+    fn take_other(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
+        match input {
+            Input::Append(_) | Input::Persisted { .. } => unreachable!("`take` has taken it"),
             Input::Command { group, .. } if self.pauses_coordinator(group) => {
                 self.delay(group, input, out);
             }
@@ -200,7 +215,6 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Assign(assigned) => self.assign(*assigned, out),
             Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
-            Input::Append(append) => self.append(append, out),
             Input::Import(group, import, ack, reply) => {
                 self.import(group, *import, ack, reply, out);
             }
@@ -222,7 +236,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }
             Input::Describe { group, reply } => {
                 self.settle_if_dirty(group, out);
-                let result = self.reader(group).map(Partition::describe);
+                let result = Box::new(self.reader(group).map(Partition::describe));
                 out.push(Output::Described { reply, result });
             }
             Input::Scrub {
@@ -245,7 +259,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }
             Input::Compactable { group, reply } => {
                 let partition = self.partition(group);
-                let result = partition.map(|(partition, _)| partition.compactable());
+                let result = Box::new(partition.map(|(partition, _)| partition.compactable()));
                 out.push(Output::Compactable { reply, result });
             }
             Input::ReportCompaction { group } => {
@@ -330,11 +344,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                     result: Err(error),
                 }),
             },
-            Input::Peer(peer) => {
-                if let Ok((partition, _)) = self.partition(peer.group) {
-                    partition.step(*peer, out);
-                }
-            }
+            Input::Peer(peer) => self.take_message(*peer, out),
             Input::LimitProducers { share, now } => {
                 self.each_partition(|partition| partition.limit_producers(&share, now));
             }
@@ -361,7 +371,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }
             Input::SlowDisks(nodes) => {
                 self.partitions
-                    .values_mut()
+                    .iter_mut()
                     .for_each(|it| it.set_slow_nodes(&nodes));
                 self.slow_nodes = nodes;
             }
@@ -394,11 +404,10 @@ impl<O: ShardTypeConfig> Shard<O> {
             }
             Input::Room => self.each_partition(Partition::make_use_of_room),
             Input::Target(group, target) => {
-                if let Some(partition) = self.partitions.get_mut(&group) {
+                if let Some(partition) = self.partitions.get_mut(group) {
                     partition.set_target(*target);
                 }
             }
-            Input::Persisted { group, done } => self.persisted(group, done, out),
             Input::Close { reply } => self.close(reply, out),
         }
     }
@@ -410,14 +419,13 @@ impl<O: ShardTypeConfig> Shard<O> {
     ) -> Result<FetchPlan<O::Env>, ShardError> {
         // Earlier inputs of this step must be in the log before the read is planned.
         self.settle_if_dirty(read.group, out);
-        self.rejection().map_or(Ok(()), Err)?;
-        let partition = self.partitions.get_mut(&read.group);
-        let partition = partition.ok_or(ShardError::NoPartition)?;
+        let position = self.position(read.group)?;
+        let partition = &mut self.partitions[position];
         let planned = partition.read(read);
         match &planned {
             Ok(plan) => partition.record_fetch(plan.bytes, &mut self.caches),
             // The replica inspects what it could not read.
-            Err(ShardError::Unreadable(_)) => drop(self.dirty.insert(read.group)),
+            Err(ShardError::Unreadable(_)) => _ = self.partitions.mark(position),
             Err(_) => {}
         }
         planned
@@ -444,15 +452,13 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
         partition.limit_evictions(&self.tier_check);
         partition.store.clone_from(&self.store);
-        let before = self.partitions.insert(group, Box::new(partition));
-        assert!(before.is_none(), "group {group} is assigned twice");
-        self.dirty.insert(group);
+        self.partitions.insert(Box::new(partition));
     }
 
     fn remove(&mut self, group: GroupId, reply: O::ChangeReply, out: &mut Vec<Output<O>>) {
         self.resume(out);
-        self.dirty.remove(&group);
-        if let Some(mut partition) = self.partitions.remove(&group) {
+        if let Some(position) = self.partitions.find(group) {
+            let mut partition = self.partitions.remove(position);
             partition.refuse_all(&ShardError::NoPartition, out);
             partition.forget_doubt();
             partition.leave_caches(&mut self.caches);
@@ -470,11 +476,13 @@ impl<O: ShardTypeConfig> Shard<O> {
         });
     }
 
+    #[inline(never)]
     fn append(&mut self, append: Append<O>, out: &mut Vec<Output<O>>) {
         let group = append.group;
-        match self.partition(group) {
-            Ok((partition, token)) => {
-                if let Err(fatal) = partition.append(append, token, out) {
+        match self.position(group) {
+            Ok(position) => {
+                let partition = self.partitions.mark_for_batch(position);
+                if let Err(fatal) = partition.append(append, &mut self.token, out) {
                     self.fail_of(group, fatal, out);
                 }
             }
@@ -485,6 +493,19 @@ impl<O: ShardTypeConfig> Shard<O> {
                 });
             }
         }
+    }
+
+    fn take_message(&mut self, envelope: Envelope, out: &mut Vec<Output<O>>) {
+        let Ok(position) = self.position(envelope.group) else {
+            return;
+        };
+        let partition = match envelope.message.body {
+            PeerBody::Append { .. } | PeerBody::AppendReply { .. } => {
+                self.partitions.mark_for_batch(position)
+            }
+            _ => self.partitions.mark(position),
+        };
+        partition.step(envelope, out);
     }
 
     fn take_part(&mut self, group: GroupId, input: TransactionInput<O>, out: &mut Vec<Output<O>>) {
@@ -527,6 +548,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     /// The result of a job whose partition was removed meanwhile is ignored.
+    #[inline(never)]
     fn persisted(&mut self, group: GroupId, done: PersistDone, out: &mut Vec<Output<O>>) {
         if let Some(reply) = self.removing.remove(&group) {
             return out.push(Output::Changed {
@@ -534,13 +556,11 @@ impl<O: ShardTypeConfig> Shard<O> {
                 result: Ok(()),
             });
         }
-        let Some(partition) = self.partitions.get_mut(&group) else {
+        let Some(position) = self.partitions.find(group) else {
             return;
         };
-        match partition.persisted(done) {
-            Ok(()) => {
-                self.dirty.insert(group);
-            }
+        match self.partitions[position].persisted(done) {
+            Ok(()) => _ = self.partitions.mark_for_batch(position),
             Err(fatal) => self.fail_of(group, fatal, out),
         }
     }
@@ -551,15 +571,17 @@ impl<O: ShardTypeConfig> Shard<O> {
         &mut self,
         group: GroupId,
     ) -> Result<(&mut Partition<O>, &mut Token), ShardError> {
-        if let Some(error) = self.rejection() {
-            return Err(error);
+        let position = self.position(group)?;
+        Ok((self.partitions.mark(position), &mut self.token))
+    }
+
+    /// Finds the partition of a new request.
+    #[inline]
+    fn position(&self, group: GroupId) -> Result<Position, ShardError> {
+        match (&self.state, self.partitions.find(group)) {
+            (State::Open, Some(position)) => Ok(position),
+            _ => Err(self.rejection().unwrap_or(ShardError::NoPartition)),
         }
-        let partition = self
-            .partitions
-            .get_mut(&group)
-            .ok_or(ShardError::NoPartition)?;
-        self.dirty.insert(group);
-        Ok((partition, &mut self.token))
     }
 
     /// As [`Self::partition`], with all earlier proposals in its log: a trim must respect the reset of a queue before it.
@@ -573,14 +595,9 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     /// Applies `work` to all partitions. Those for which it returns true run at the end of the step.
-    pub(crate) fn each_partition(&mut self, mut work: impl FnMut(&mut Partition<O>) -> bool) {
-        if self.rejection().is_some() {
-            return;
-        }
-        for (group, partition) in &mut self.partitions {
-            if work(partition) {
-                self.dirty.insert(*group);
-            }
+    pub(crate) fn each_partition(&mut self, work: impl FnMut(&mut Partition<O>) -> bool) {
+        if self.rejection().is_none() {
+            self.partitions.mark_if(work);
         }
     }
 
@@ -605,13 +622,14 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     pub(crate) fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {
-        self.rejection().map_or(Ok(()), Err)?;
-        Ok(self.partitions.get(&group).ok_or(ShardError::NoPartition)?)
+        Ok(&self.partitions[self.position(group)?])
     }
 
     pub(crate) fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
-        if self.dirty.remove(&group) {
-            self.settle(group, Reach::Disk, out);
+        if let Some(position) = self.partitions.find(group)
+            && self.partitions.take_mark(position)
+        {
+            self.settle(position, Reach::Disk, out);
         }
     }
 
@@ -637,22 +655,21 @@ impl<O: ShardTypeConfig> Shard<O> {
     /// Returns false if the rest of the work is out of reach. The partition is then due again.
     pub(crate) fn settle(
         &mut self,
-        group: GroupId,
+        position: Position,
         reach: Reach,
         out: &mut Vec<Output<O>>,
     ) -> bool {
-        let Some(partition) = self.partitions.get_mut(&group) else {
-            return true;
-        };
-        let settled = partition.settle_within(reach, &mut self.token, out);
+        let partition = &mut self.partitions[position];
+        let group = partition.group;
+        let settled = partition.settle_within(reach, &mut self.token, &mut self.effects, out);
         partition.update_caches(&mut self.caches);
         match settled {
             Err(fatal) => self.fail_of(group, fatal, out),
             Ok(false) => {
-                self.dirty.insert(group);
+                self.partitions.mark(position);
                 return false;
             }
-            Ok(true) if partition.must_reopen() => self.reopen(group, out),
+            Ok(true) if partition.must_reopen() => self.reopen(position, out),
             Ok(true) if partition.has_lost_metadata() => {
                 out.push(Output::Failed(Box::new(ShardFailure::LostMetadata)));
                 self.fail(out);
@@ -662,18 +679,18 @@ impl<O: ShardTypeConfig> Shard<O> {
         true
     }
 
-    fn reopen(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
-        let mut partition = self.partitions.remove(&group).expect("it has just run");
+    #[cold]
+    fn reopen(&mut self, position: Position, out: &mut Vec<Output<O>>) {
+        let mut partition = self.partitions.remove(position);
+        let group = partition.group;
         partition.leave_caches(&mut self.caches);
         match partition.reopen(out) {
-            Ok(partition) => {
-                self.partitions.insert(group, Box::new(partition));
-                self.dirty.insert(group);
-            }
+            Ok(partition) => self.partitions.insert(Box::new(partition)),
             Err(fatal) => self.fail_of(group, fatal, out),
         }
     }
 
+    #[cold]
     fn fail_of(&mut self, group: GroupId, fatal: Fatal, out: &mut Vec<Output<O>>) {
         let failure = ShardFailure::Replica(group, fatal);
         out.push(Output::Failed(Box::new(failure)));
@@ -693,18 +710,14 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
         self.resume(out);
         self.state = State::Closing(reply);
-        for (group, partition) in &mut self.partitions {
-            if partition.prepare_close() {
-                self.dirty.insert(*group);
-            }
-        }
+        self.partitions.mark_if(Partition::prepare_close);
     }
 
     /// Closes the logs once no job is in flight. Requests that are still pending then can no longer
     /// complete.
     fn close_if_quiet(&mut self, out: &mut Vec<Output<O>>) {
         if !matches!(self.state, State::Closing(_))
-            || self.partitions.values().any(|it| it.is_persisting())
+            || self.partitions.iter().any(Partition::is_persisting)
         {
             return;
         }
@@ -712,7 +725,8 @@ impl<O: ShardTypeConfig> Shard<O> {
             unreachable!("the state was checked above")
         };
         let mut result = Ok(());
-        for (group, mut partition) in std::mem::take(&mut self.partitions) {
+        for mut partition in self.partitions.remove_all() {
+            let group = partition.group;
             partition.refuse_all(&ShardError::Closing, out);
             let (log, state) = partition.into_replica().close();
             match poll_ready(log.close()) {

@@ -211,6 +211,7 @@ impl Bench {
             | Output::NeedsTicks
             | Output::Inquire(..)
             | Output::Send(_)
+            | Output::Taken
             | Output::Misbehaved { .. }
             | Output::Reset { .. }
             | Output::InSync { .. } => panic!("there are no others"),
@@ -465,6 +466,33 @@ fn commands_are_delivered_before_their_response() {
         Seen::HighWatermark(ONE, Some(0)),
     ];
     assert_eq!(seen, want);
+}
+
+#[test]
+fn partitions_with_work_run_although_others_come_and_go_in_the_step() {
+    let [first, second, third, fourth, fifth] = [1, 2, 3, 4, 5].map(GroupId);
+    let mut bench = Bench::with(config(third), &MemEnv::new());
+    for group in [second, fourth, fifth] {
+        bench.assign(config(group), &MemEnv::new());
+    }
+    let assigned = Box::new(AssignedPartition {
+        doubt: None,
+        answer: Readiness::Leads,
+        replica: open(config(first), &MemEnv::new()),
+        group: first,
+        reply: 100,
+    });
+    let mut seen = bench.step([
+        append(fifth, &["a"], QUORUM, 1),
+        append(second, &["b"], QUORUM, 2),
+        Input::Remove {
+            group: third,
+            reply: 3,
+        },
+        Input::Assign(assigned),
+    ]);
+    seen.retain(|it| matches!(it, Seen::Persist(_)));
+    assert_eq!(seen, [fifth, second, first].map(Seen::Persist));
 }
 
 #[test]

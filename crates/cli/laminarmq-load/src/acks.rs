@@ -1,6 +1,5 @@
 //! Recognises the usual response to a batch without decoding it, which would take a third of the generator's own processor time.
 
-use bytes::Bytes;
 use laminarmq_kafka::frame::LEN_BYTES;
 use laminarmq_kafka::single_produce::SingleProduce;
 
@@ -23,7 +22,7 @@ pub(super) struct AckPattern {
 impl AckPattern {
     /// `request` is a frame of the generator, with its length field.
     pub(super) fn of(request: &[u8]) -> Option<Self> {
-        let to = SingleProduce::parse(&Bytes::copy_from_slice(&request[LEN_BYTES..]))?.to;
+        let to = SingleProduce::parse(&request[LEN_BYTES..])?.to;
         // Two base offsets that differ in every byte reveal its position.
         let [response, other] = [0, -1].map(|base_offset| {
             let mut frame = Vec::new();

@@ -9,7 +9,8 @@ use std::ops::Range;
 use laminarmq_client::{Acks, CLIENT_ID};
 use laminarmq_kafka::EncodeError;
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
+    BatchBuilder, BatchHeader, BatchLimits, CRC_COVERS_FROM, Compression, HEAD_BYTES, NewRecord,
+    records,
 };
 use laminarmq_kafka::encode_request;
 use laminarmq_kafka::messages::ProduceRequest;
@@ -19,8 +20,6 @@ use super::values::Mark;
 
 /// The correlation id follows the length, the API key and the API version.
 const CORRELATION_ID: Range<usize> = 8..12;
-/// Offset in a batch of the first byte that is covered by the CRC.
-const CRC_COVERS_FROM: usize = 21;
 /// Timeout for the acknowledgement of a quorum, as sent in the request.
 const TIMEOUT_MS: i32 = 30_000;
 

@@ -17,6 +17,7 @@ mod monitoring;
 pub(crate) mod older_copies;
 mod preferred_leaders;
 mod share_groups;
+mod slow_checks;
 
 use crate::common::{self, Client, batch, config, in_time, pause, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};

@@ -130,6 +130,35 @@ async fn pipelined_batches_keep_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn batches_of_one_write_have_their_own_results_before_an_invalid_request() {
+    for limit in [1, 3, 128] {
+        let mut fixture = fixture_with(|config| config.limits.requests_in_flight = limit).await;
+        let client = &mut fixture.client;
+        client.create("t", 3, &[]).await;
+        // The fourth partition does not exist.
+        let partitions = || (0..20).map(|id| (id, id % 4));
+        let frames = partitions().flat_map(|(id, partition)| {
+            let produce = produce_request("t", &[(partition, batch(&["a"]))], -1);
+            encode_request(9, id, None, &produce).unwrap().concat()
+        });
+        let bytes = Vec::from_iter(frames.chain(request(999, 0, 20, &[])));
+        client.write(&bytes).await;
+        for (id, partition) in partitions() {
+            let (answered, produced) = client.receive::<ProduceRequest>(9).await;
+            let result = &produced.responses[0].partition_responses[0];
+            let want = match partition {
+                3 => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1),
+                _ => (ErrorCode::NONE, i64::from(id / 4)),
+            };
+            assert_eq!(answered, id, "{limit}");
+            assert_eq!((result.error_code, result.base_offset), want, "{limit}");
+        }
+        assert_eq!(client.receive_frame().await, None, "{limit}");
+        stop(fixture.broker).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unknown_api_versions_request_is_answered_in_version_0() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;

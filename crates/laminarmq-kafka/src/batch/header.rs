@@ -54,7 +54,7 @@ pub const HEAD_BYTES: usize = RECORD_COUNT.end;
 const _: () = assert!(HEAD_BYTES == 61);
 
 /// Position of the first byte that the CRC covers; it covers everything from there to the end of the batch.
-const CRC_COVERS_FROM: usize = ATTRIBUTES.start;
+pub const CRC_COVERS_FROM: usize = ATTRIBUTES.start;
 const _: () = assert!(CRC_COVERS_FROM == 21);
 
 /// Number of bytes up to the end of the batch length field, which the batch length does not include.
@@ -240,6 +240,7 @@ impl BatchHeader {
     /// If `size` is not the size of a valid batch (below [`HEAD_BYTES`], or with a length above
     /// `i32::MAX`). The size in a parsed header is always valid.
     #[must_use]
+    #[inline]
     pub fn encode(&self) -> Head {
         assert!(self.size >= HEAD_BYTES, "a batch contains its header");
         let length = i32::try_from(self.size - LENGTH_PREFIX_BYTES)
@@ -342,6 +343,7 @@ impl BatchHeader {
 }
 
 /// Sets the two fields that a leader assigns to a batch. The CRC covers neither, so it stays valid.
+#[inline]
 pub fn set_base_offset_and_epoch(head: &mut Head, base_offset: i64, leader_epoch: i32) {
     head[BASE_OFFSET].copy_from_slice(&base_offset.to_be_bytes());
     head[LEADER_EPOCH].copy_from_slice(&leader_epoch.to_be_bytes());
@@ -383,7 +385,12 @@ pub(super) fn frame(batch: &[u8]) -> Result<BatchHeader, BatchError> {
 
 /// Computes the CRC of a whole batch.
 pub(super) fn crc_of(batch: &[u8]) -> u32 {
-    crc_fast::crc32_iscsi(&batch[CRC_COVERS_FROM..])
+    /// Up to this size, the preparations of the faster library take longer than it saves.
+    const SHORT_BYTES_MAX: usize = 2 << 10;
+    match &batch[CRC_COVERS_FROM..] {
+        short if short.len() <= SHORT_BYTES_MAX => crc32c::crc32c(short),
+        long => crc_fast::crc32_iscsi(long),
+    }
 }
 
 /// Returns the size of the batch at the start of `bytes` from its length field, or `None` if the length

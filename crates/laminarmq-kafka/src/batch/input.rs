@@ -25,45 +25,42 @@ pub(super) trait Input {
 
 /// An input that is completely in memory.
 pub(super) struct SliceInput<'a> {
-    data: &'a [u8],
-    at: usize,
+    unread: &'a [u8],
+    /// Of the whole input.
+    length: usize,
 }
 
 impl<'a> SliceInput<'a> {
     /// Starts at byte `at` of `data`, which is at most its length.
+    #[inline]
     pub(super) fn new(data: &'a [u8], at: usize) -> Self {
-        assert!(at <= data.len(), "the start is inside the data");
-        Self { data, at }
+        Self {
+            unread: &data[at..],
+            length: data.len(),
+        }
     }
 }
 
 impl Input for SliceInput<'_> {
-    #[inline]
+    #[inline(always)]
     fn position(&self) -> u64 {
-        self.at as u64
+        (self.length - self.unread.len()) as u64
     }
 
-    #[inline]
+    #[inline(always)]
     fn peek(&mut self) -> Result<&[u8], BatchError> {
-        Ok(&self.data[self.at..])
+        Ok(self.unread)
     }
 
-    #[inline]
+    #[inline(always)]
     fn advance(&mut self, bytes: usize) {
-        self.at += bytes;
-        debug_assert!(self.at <= self.data.len());
+        self.unread = &self.unread[bytes..];
     }
 
-    #[inline]
+    #[inline(always)]
     fn skip(&mut self, bytes: u64) -> Result<bool, BatchError> {
-        let left = self.data.len() - self.at;
-        match usize::try_from(bytes) {
-            Ok(bytes) if bytes <= left => {
-                self.at += bytes;
-                Ok(true)
-            }
-            _ => Ok(false),
-        }
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        Ok(self.unread.split_off(..bytes).is_some())
     }
 }
 

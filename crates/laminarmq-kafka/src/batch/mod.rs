@@ -35,8 +35,8 @@ pub use compression::{Compression, UnknownCompression};
 pub use error::{BatchError, CompressedFault, RecordFault};
 pub use filter::{RecordKey, remove_delete_horizon, retain_records, retain_records_in, visit_keys};
 pub use header::{
-    Attributes, BatchHeader, HEAD_BYTES, Head, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
-    set_base_offset_and_epoch, verify,
+    Attributes, BatchHeader, CRC_COVERS_FROM, HEAD_BYTES, Head, NO_PRODUCER_ID, NO_SEQUENCE,
+    NO_TIMESTAMP, set_base_offset_and_epoch, verify,
 };
 pub use marker::{Marker, Outcome};
 #[doc(hidden)]

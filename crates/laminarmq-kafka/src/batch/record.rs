@@ -8,6 +8,7 @@
 //!
 //! `length` is the length of the bytes that follow it, and must match the fields exactly.
 
+use std::hint::cold_path;
 use std::ops::Range;
 
 use super::error::{BatchError, RecordFault};
@@ -28,11 +29,15 @@ pub(super) struct Deltas {
     pub(super) timestamp: i64,
 }
 
+/// The length -1 in its zigzag encoding.
+const NULL: u32 = 1;
+
 /// Minimum length of a header in bytes: two length fields.
 const HEADER_BYTES_MIN: u64 = 2;
 
 /// Decodes and validates the next record of the input, which has this `index` in the batch.
-#[inline]
+// Only a loop that contains all of this keeps its position in registers.
+#[inline(always)]
 pub(super) fn scan(
     input: &mut impl Input,
     index: u32,
@@ -42,29 +47,39 @@ pub(super) fn scan(
         input,
         index,
         end: u64::MAX,
+        error: None,
     };
-    let length = scan.i32()?;
-    let length = u64::try_from(length).map_err(|_| scan.fault(RecordFault::Length))?;
-    scan.end = scan.input.position() + length;
+    match scan_fields(&mut scan, fields) {
+        Ok(deltas) => Ok(deltas),
+        Err(Failed) => Err(scan.error.expect("each failure sets it")),
+    }
+}
+
+#[inline(always)]
+fn scan_fields(
+    scan: &mut Scan<'_, impl Input>,
+    fields: &mut impl Fields,
+) -> Result<Deltas, Failed> {
+    let length = scan.length(RecordFault::Length)?;
+    scan.end = scan.input.position() + u64::from(length);
 
     scan.skip(1)?;
-    let timestamp = scan.i64()?;
-    let offset = scan.i32()?;
+    let timestamp = varint::unzigzag_i64(scan.zigzag(varint::get_u64)?);
+    let offset = varint::unzigzag_i32(scan.zigzag(varint::get_u32)?);
     let key = scan.nullable(RecordFault::Key)?;
     fields.key(key);
     let value = scan.nullable(RecordFault::Value)?;
     fields.value(value);
 
-    let headers = scan.i32()?;
-    match u64::try_from(headers) {
-        Ok(count) if count <= scan.left() / HEADER_BYTES_MIN => {}
-        _ => return Err(scan.fault(RecordFault::HeaderCount)),
+    let headers = scan.length(RecordFault::HeaderCount)?;
+    if headers > 0 && u64::from(headers) > scan.left() / HEADER_BYTES_MIN {
+        return Err(scan.fault(RecordFault::HeaderCount));
     }
-    fields.header_count(headers.unsigned_abs());
+    fields.header_count(headers);
     for _ in 0..headers {
-        let key = scan
-            .nullable(RecordFault::HeaderKey)?
-            .ok_or(scan.fault(RecordFault::HeaderKey))?;
+        let Some(key) = scan.nullable(RecordFault::HeaderKey)? else {
+            return Err(scan.fault(RecordFault::HeaderKey));
+        };
         let value = scan.nullable(RecordFault::HeaderValue)?;
         fields.header(key, value);
     }
@@ -74,19 +89,22 @@ pub(super) fn scan(
     Ok(Deltas { offset, timestamp })
 }
 
+/// The reason is in [`Scan::error`]. Results that contained it would not fit into registers.
+struct Failed;
+
 struct Scan<'i, I> {
     input: &'i mut I,
     index: u32,
     /// End of the record, according to its length field.
     end: u64,
+    error: Option<BatchError>,
 }
 
 impl<I: Input> Scan<'_, I> {
-    fn fault(&self, fault: RecordFault) -> BatchError {
-        BatchError::Record {
-            index: self.index,
-            fault,
-        }
+    #[inline(always)]
+    fn fault(&mut self, fault: RecordFault) -> Failed {
+        let index = self.index;
+        fail(&mut self.error, BatchError::Record { index, fault })
     }
 
     /// Number of bytes left in the record, according to its length field.
@@ -95,51 +113,57 @@ impl<I: Input> Scan<'_, I> {
         self.end.saturating_sub(self.input.position())
     }
 
-    /// Fast path: nearly all numbers of a record have one byte or two.
+    /// Reads a number in its zigzag encoding. `decode` is for one with more than two bytes, which few records have.
     #[inline(always)]
-    fn short_number(&mut self) -> Result<Option<i32>, BatchError> {
-        let (zigzag, used) = match *self.input.peek()? {
-            [low @ ..0x80, ..] => (i32::from(low), 1),
-            [low, high @ ..0x80, ..] => (i32::from(low & 0x7f) | i32::from(high) << 7, 2),
-            _ => return Ok(None),
-        };
-        self.input.advance(used);
-        Ok(Some((zigzag >> 1) ^ -(zigzag & 1)))
-    }
-
-    #[inline(always)]
-    fn i32(&mut self) -> Result<i32, BatchError> {
-        if let Some(number) = self.short_number()? {
-            return Ok(number);
-        }
-        let read = varint::get_i32(self.input.peek()?);
-        self.take(read)
-    }
-
-    #[inline(always)]
-    fn i64(&mut self) -> Result<i64, BatchError> {
-        if let Some(number) = self.short_number()? {
-            return Ok(number.into());
-        }
-        let read = varint::get_i64(self.input.peek()?);
-        self.take(read)
-    }
-
-    #[inline]
-    fn take<T>(&mut self, read: Result<(T, usize), VarintError>) -> Result<T, BatchError> {
-        match read {
-            Ok((value, used)) => {
-                self.input.advance(used);
-                Ok(value)
+    fn zigzag<T: From<u32>>(
+        &mut self,
+        decode: impl FnOnce(&[u8]) -> Result<(T, usize), VarintError>,
+    ) -> Result<T, Failed> {
+        match *self.input.peek().map_err(|it| fail(&mut self.error, it))? {
+            [low @ ..0x80, ..] => {
+                self.input.advance(1);
+                Ok(u32::from(low).into())
             }
-            Err(VarintError::Truncated) => Err(self.fault(RecordFault::Truncated)),
-            Err(VarintError::TooLarge) => Err(self.fault(RecordFault::Number)),
+            [low, high @ ..0x80, ..] => {
+                self.input.advance(2);
+                Ok((u32::from(low & 0x7f) | u32::from(high) << 7).into())
+            }
+            ref bytes => {
+                cold_path();
+                match decode(bytes) {
+                    Ok((zigzag, used)) => {
+                        self.input.advance(used);
+                        Ok(zigzag)
+                    }
+                    Err(VarintError::Truncated) => Err(self.fault(RecordFault::Truncated)),
+                    Err(VarintError::TooLarge) => Err(self.fault(RecordFault::Number)),
+                }
+            }
         }
     }
 
-    #[inline]
-    fn skip(&mut self, bytes: u64) -> Result<(), BatchError> {
-        if self.input.skip(bytes)? {
+    /// Reads a 32-bit number that must not be negative.
+    #[inline(always)]
+    fn length(&mut self, fault: RecordFault) -> Result<u32, Failed> {
+        let zigzag = self.zigzag(varint::get_u32)?;
+        self.length_of(zigzag, fault)
+    }
+
+    #[inline(always)]
+    fn length_of(&mut self, zigzag: u32, fault: RecordFault) -> Result<u32, Failed> {
+        if zigzag & 1 == 1 {
+            return Err(self.fault(fault));
+        }
+        Ok(zigzag >> 1)
+    }
+
+    #[inline(always)]
+    fn skip(&mut self, bytes: u64) -> Result<(), Failed> {
+        if self
+            .input
+            .skip(bytes)
+            .map_err(|it| fail(&mut self.error, it))?
+        {
             Ok(())
         } else {
             Err(self.fault(RecordFault::Truncated))
@@ -148,15 +172,12 @@ impl<I: Input> Scan<'_, I> {
 
     /// Reads a length, -1 for null, skips that many bytes, and returns their position.
     #[inline(always)]
-    fn nullable(&mut self, fault: RecordFault) -> Result<Option<Range<u64>>, BatchError> {
-        let length = self.i32()?;
-        let Ok(length) = u64::try_from(length) else {
-            return if length == -1 {
-                Ok(None)
-            } else {
-                Err(self.fault(fault))
-            };
-        };
+    fn nullable(&mut self, fault: RecordFault) -> Result<Option<Range<u64>>, Failed> {
+        let zigzag = self.zigzag(varint::get_u32)?;
+        if zigzag == NULL {
+            return Ok(None);
+        }
+        let length = u64::from(self.length_of(zigzag, fault)?);
         if length > self.left() {
             return Err(self.fault(fault));
         }
@@ -164,4 +185,11 @@ impl<I: Input> Scan<'_, I> {
         self.skip(length)?;
         Ok(Some(start..start + length))
     }
+}
+
+#[inline(always)]
+fn fail(reason: &mut Option<BatchError>, error: BatchError) -> Failed {
+    cold_path();
+    *reason = Some(error);
+    Failed
 }

@@ -8,7 +8,7 @@
 //! into a fixed buffer while they are scanned, so they are never in memory as a whole (except for a raw
 //! snappy block, whose format has no smaller unit).
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use super::builder::ProducerStamp;
 use super::compression::{Compression, Decompressor, transcode};
@@ -43,15 +43,24 @@ impl Default for BatchLimits {
 /// A batch that passed [`validate`]: a decoded header, and the body as received.
 ///
 /// Clones are cheap; the body is shared with the received bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct CheckedBatch {
     header: BatchHeader,
     codec: Compression,
     offset_delta_of_max_timestamp: u32,
     has_all_keys: bool,
     most_headers: u32,
-    body: Bytes,
+    /// The place of a header, which may be outdated, and the body.
+    bytes: Bytes,
 }
+
+impl PartialEq for CheckedBatch {
+    fn eq(&self, other: &Self) -> bool {
+        self.header == other.header && self.body() == other.body()
+    }
+}
+
+impl Eq for CheckedBatch {}
 
 impl CheckedBatch {
     /// The header. Base offset and leader epoch are those from the producer, which have no meaning.
@@ -93,6 +102,7 @@ impl CheckedBatch {
 
     /// Id, epoch and first sequence number of an idempotent producer.
     #[must_use]
+    #[inline]
     pub fn producer(&self) -> Option<ProducerStamp> {
         (self.header.producer_id != NO_PRODUCER_ID).then_some(ProducerStamp {
             id: self.header.producer_id,
@@ -128,6 +138,7 @@ impl CheckedBatch {
     /// Encodes the header with this base offset and leader epoch. The header followed by [`Self::body`] is
     /// the batch.
     #[must_use]
+    #[inline]
     pub fn head(&self, base_offset: i64, leader_epoch: i32) -> Head {
         let mut head = self.header.encode();
         set_base_offset_and_epoch(&mut head, base_offset, leader_epoch);
@@ -136,17 +147,35 @@ impl CheckedBatch {
 
     /// All bytes after the header, shared with the received bytes.
     #[must_use]
-    pub fn body(&self) -> &Bytes {
-        &self.body
+    pub fn body(&self) -> &[u8] {
+        &self.bytes[HEAD_BYTES..]
+    }
+
+    /// Returns the batch with this base offset and leader epoch in two buffers, without copying the body. The first one is empty,
+    /// unless the received bytes are shared, so that their header cannot be changed.
+    #[must_use]
+    #[inline]
+    pub fn into_pieces(self, base_offset: i64, leader_epoch: i32) -> [Bytes; 2] {
+        let head = self.head(base_offset, leader_epoch);
+        match self.bytes.try_into_mut() {
+            Ok(mut whole) => {
+                whole[..HEAD_BYTES].copy_from_slice(&head);
+                [Bytes::new(), whole.freeze()]
+            }
+            Err(mut body) => {
+                body.advance(HEAD_BYTES);
+                [Bytes::copy_from_slice(&head), body]
+            }
+        }
     }
 
     /// Returns the whole batch with this base offset and leader epoch in one buffer. This copies the body;
-    /// use [`Self::head`] and [`Self::body`] to avoid that.
+    /// use [`Self::into_pieces`] to avoid that.
     #[must_use]
     pub fn to_bytes(&self, base_offset: i64, leader_epoch: i32) -> Bytes {
         let mut bytes = BytesMut::with_capacity(self.size());
         bytes.extend_from_slice(&self.head(base_offset, leader_epoch));
-        bytes.extend_from_slice(&self.body);
+        bytes.extend_from_slice(self.body());
         bytes.freeze()
     }
 
@@ -212,7 +241,7 @@ impl CheckedBatch {
     ) -> Result<Self, BatchError> {
         let max = limits.batch_bytes_max.min(i32::MAX.unsigned_abs() as usize);
         let mut batch = transcode(
-            (self.codec, &self.body),
+            (self.codec, self.body()),
             (codec, level),
             vec![0; HEAD_BYTES],
             max,
@@ -225,7 +254,7 @@ impl CheckedBatch {
         Ok(Self {
             header,
             codec,
-            body: Bytes::from(batch).slice(HEAD_BYTES..),
+            bytes: batch.into(),
             ..*self
         })
     }
@@ -244,7 +273,7 @@ impl CheckedBatch {
             return Ok(Self {
                 header,
                 codec: Compression::None,
-                body: Bytes::new(),
+                bytes: Bytes::from_static(&[0; HEAD_BYTES]),
                 ..*self
             });
         }
@@ -253,7 +282,8 @@ impl CheckedBatch {
             batch_bytes_max: usize::MAX,
             decompressed_bytes_max: u32::MAX.into(),
         };
-        let retained = super::retain_records_in(header, &self.body, &limits, None, |record| {
+        let body = self.bytes.slice(HEAD_BYTES..);
+        let retained = super::retain_records_in(header, &body, &limits, None, |record| {
             indexes
                 .binary_search_by_key(&record.offset, |index| (*index).into())
                 .is_err()
@@ -266,7 +296,7 @@ impl CheckedBatch {
             header,
             codec: header.attributes.codec()?,
             // Caches count the length of a batch, not the capacity of its buffer.
-            body: Bytes::copy_from_slice(&batch[HEAD_BYTES..]),
+            bytes: Bytes::copy_from_slice(&batch),
             ..*self
         })
     }
@@ -275,9 +305,9 @@ impl CheckedBatch {
         // The records were validated before, so there is no error.
         let _ = match self.codec {
             Compression::None => {
-                each_record(&mut SliceInput::new(&self.body, 0), &self.header, visit)
+                each_record(&mut SliceInput::new(self.body(), 0), &self.header, visit)
             }
-            codec => Decompressor::new(codec, &self.body, u64::MAX)
+            codec => Decompressor::new(codec, self.body(), u64::MAX)
                 .and_then(|source| each_record(&mut StreamInput::new(source), &self.header, visit)),
         };
     }
@@ -330,24 +360,19 @@ fn validate_as(
 
     let records = &bytes[HEAD_BYTES..];
     let summary = match codec {
-        Compression::None => walk(&mut SliceInput::new(records, 0), &header)?,
-        codec => {
-            let source = Decompressor::new(codec, records, limits.decompressed_bytes_max)?;
-            walk(&mut StreamInput::new(source), &header)?
-        }
+        Compression::None => walk_uncompressed(records, &header)?,
+        codec => walk_compressed(codec, records, &header, limits)?,
     };
     if header.max_timestamp != summary.max_timestamp {
         header.correct_max_timestamp(summary.max_timestamp);
     }
-    let mut body = bytes;
-    bytes::Buf::advance(&mut body, HEAD_BYTES);
     Ok(CheckedBatch {
         header,
         codec,
         offset_delta_of_max_timestamp: summary.offset_delta_of_max,
         has_all_keys: summary.has_all_keys,
         most_headers: summary.most_headers,
-        body,
+        bytes,
     })
 }
 
@@ -396,16 +421,35 @@ struct Summary {
     most_headers: u32,
 }
 
+// Not inlined, so that the loop has all registers.
+#[inline(never)]
+fn walk_uncompressed(records: &[u8], header: &BatchHeader) -> Result<Summary, BatchError> {
+    walk(SliceInput::new(records, 0), header)
+}
+
+// Not inlined, so that other batches need no stack for its buffer.
+#[inline(never)]
+fn walk_compressed(
+    codec: Compression,
+    records: &[u8],
+    header: &BatchHeader,
+    limits: &BatchLimits,
+) -> Result<Summary, BatchError> {
+    let source = Decompressor::new(codec, records, limits.decompressed_bytes_max)?;
+    walk(StreamInput::new(source), header)
+}
+
 /// Scans all records, to the end of the input.
-fn walk(input: &mut impl Input, header: &BatchHeader) -> Result<Summary, BatchError> {
+#[inline(always)]
+fn walk(mut input: impl Input, header: &BatchHeader) -> Result<Summary, BatchError> {
     let mut summary = Summary {
         max_timestamp: i64::MIN,
         offset_delta_of_max: 0,
         has_all_keys: true,
         most_headers: 0,
     };
-    each_record(input, header, |record| {
-        if record.index == 0 || record.timestamp > summary.max_timestamp {
+    each_record(&mut input, header, |record| {
+        if record.timestamp > summary.max_timestamp {
             summary.max_timestamp = record.timestamp;
             summary.offset_delta_of_max = record.index;
         }
@@ -448,7 +492,7 @@ impl Fields for Outline {
 }
 
 /// Scans the records, and passes each to `visit`.
-#[inline]
+#[inline(always)]
 fn each_record(
     input: &mut impl Input,
     header: &BatchHeader,
@@ -457,16 +501,15 @@ fn each_record(
     for index in 0..header.record_count.unsigned_abs() {
         let mut outline = Outline::default();
         let deltas = record::scan(input, index, &mut outline)?;
-        if u32::try_from(deltas.offset) != Ok(index) {
+        if deltas.offset != index.cast_signed() {
             return Err(BatchError::OffsetDelta {
                 index,
                 found: deltas.offset,
             });
         }
-        let timestamp = header
-            .base_timestamp
-            .checked_add(deltas.timestamp)
-            .ok_or(BatchError::Timestamp { index })?;
+        let Some(timestamp) = header.base_timestamp.checked_add(deltas.timestamp) else {
+            return Err(BatchError::Timestamp { index });
+        };
         visit(Scanned {
             index,
             timestamp,

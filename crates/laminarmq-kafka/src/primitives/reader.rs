@@ -338,13 +338,6 @@ impl Reader {
         Ok(())
     }
 
-    /// Reads a string of `len` bytes as a slice that shares the frame.
-    pub(crate) fn shared_text(&mut self, len: u64) -> Result<Bytes, DecodeError> {
-        let start = self.position;
-        self.skip_text(len)?;
-        Ok(self.frame.slice(start..self.position))
-    }
-
     /// Returns the capacity to allocate for an array with `count` elements. Fails if the remaining bytes
     /// cannot contain that many elements of at least `element_min` bytes, or if the budget is exceeded.
     pub(crate) fn claim<T>(

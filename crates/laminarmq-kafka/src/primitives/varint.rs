@@ -62,14 +62,12 @@ pub fn get_u64(buf: &[u8]) -> Result<(u64, usize), VarintError> {
 
 /// Decodes a zigzag-encoded 32-bit number (Kafka's "varint").
 pub fn get_i32(buf: &[u8]) -> Result<(i32, usize), VarintError> {
-    let (raw, used) = get_u32(buf)?;
-    Ok(((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed(), used))
+    get_u32(buf).map(|(raw, used)| (unzigzag_i32(raw), used))
 }
 
 /// Decodes a zigzag-encoded 64-bit number (Kafka's "varlong").
 pub fn get_i64(buf: &[u8]) -> Result<(i64, usize), VarintError> {
-    let (raw, used) = get_u64(buf)?;
-    Ok(((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed(), used))
+    get_u64(buf).map(|(raw, used)| (unzigzag_i64(raw), used))
 }
 
 /// Encodes an unsigned 32-bit number.
@@ -119,6 +117,14 @@ pub const fn len_i32(value: i32) -> usize {
 #[must_use]
 pub const fn len_i64(value: i64) -> usize {
     len_u64(zigzag_i64(value))
+}
+
+pub(crate) const fn unzigzag_i32(raw: u32) -> i32 {
+    (raw >> 1).cast_signed() ^ -(raw & 1).cast_signed()
+}
+
+pub(crate) const fn unzigzag_i64(raw: u64) -> i64 {
+    (raw >> 1).cast_signed() ^ -(raw & 1).cast_signed()
 }
 
 const fn zigzag_i32(value: i32) -> u32 {

@@ -138,8 +138,28 @@ fn uncompressed_fields_share_the_batch() {
     let range = batch.as_ptr_range();
     let value = read(&batch).unwrap()[0].value.clone().unwrap();
     assert!(range.contains(&value.as_ptr()));
-    let body = validate(batch, &limits()).unwrap().body().clone();
-    assert!(range.contains(&body.as_ptr()));
+    let checked = validate(batch, &limits()).unwrap();
+    assert!(range.contains(&checked.body().as_ptr()));
+}
+
+#[test]
+fn header_is_changed_in_place_unless_the_bytes_are_shared() {
+    let sent = build(Compression::None, &[Plain::of_value(5, b"value")]);
+    let check = |bytes| {
+        let mut checked = validate(bytes, &limits()).unwrap();
+        checked.set_log_append_time(9);
+        checked
+    };
+    let expected = check(sent.clone()).to_bytes(7, 3);
+    let copy = Bytes::copy_from_slice(&sent);
+
+    let [head, body] = check(sent.clone()).into_pieces(7, 3);
+    assert_eq!([&head[..], &body[..]].concat(), expected);
+    assert!(sent == copy && sent.as_ptr_range().contains(&body.as_ptr()));
+
+    let place = copy.as_ptr();
+    let [head, whole] = check(copy).into_pieces(7, 3);
+    assert!(head.is_empty() && whole == expected && whole.as_ptr() == place);
 }
 
 #[test]

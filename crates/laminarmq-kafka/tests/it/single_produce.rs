@@ -85,8 +85,9 @@ fn agree(frame: &Bytes) -> bool {
         (header.api_version >= 13).then_some(topic.topic_id)
     );
     assert_eq!(single.to.partition(), partition.index);
-    assert_eq!(Some(&single.records), partition.records.as_ref());
-    assert_eq!(SingleProduce::client_id(frame), header.client_id.as_deref());
+    assert_eq!(single.topic_name, topic.name);
+    assert_eq!(Some(single.records), partition.records.as_deref());
+    assert_eq!(single.client_id, header.client_id.as_deref());
     let without_client = RequestHeader {
         client_id: None,
         ..header

@@ -171,7 +171,10 @@ impl WriteBuffer {
         if pieces.failure.is_some() {
             return Pushed::Rejected;
         }
-        let mut open = (pieces.open.take()).unwrap_or_else(|| pieces.new_piece(position, limits));
+        if pieces.open.is_none() {
+            pieces.open = Some(pieces.new_piece(position, limits));
+        }
+        let open = pieces.open.as_mut().expect("it was just set");
         assert_eq!(open.range().end, position, "an append continues the buffer");
         let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
         let pushed = if open.is_aligned()
@@ -185,7 +188,8 @@ impl WriteBuffer {
         };
         if open.length() > 0 {
             self.start.fetch_min(open.range().start, Ordering::Release);
-            pieces.open = Some(open);
+        } else {
+            pieces.open = None;
         }
         if pushed != Pushed::Taken {
             // No fault of the caller: other stores can take more than the margin of `has_room` while it is preempted.

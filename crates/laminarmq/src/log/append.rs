@@ -11,7 +11,7 @@ use crate::env::{LogFile, SegmentEnv, WriteBehind};
 use crate::error::AppendError;
 use crate::format::CHUNK_HEADER_LENGTH;
 use crate::limits::{BUFFERED_APPEND_BYTES_MAX, COPY_BYTES_MAX};
-use crate::record::Append;
+use crate::record::{Append, Appendable};
 use crate::segment::{Run, Segment};
 
 impl<E: SegmentEnv> Log<E> {
@@ -125,16 +125,24 @@ impl<E: SegmentEnv> Log<E> {
     ///
     /// The log is unchanged, unless the error is [`AppendError::Poisoned`].
     pub async fn append_many(&mut self, records: &[Append<'_>]) -> Result<Range<u64>, AppendError> {
-        self.append_all(records, None).await
+        self.append_from(records, None).await
     }
 
-    /// With `behind`, short runs of records may wait in the write buffer.
-    pub(super) async fn append_all(
+    /// As [`Log::append_many`], or with limits as [`Log::append_behind`], for records of the caller's own type.
+    ///
+    /// # Errors
+    ///
+    /// As [`Log::append_many`].
+    pub async fn append_from<R: Appendable>(
         &mut self,
-        records: &[Append<'_>],
+        records: &[R],
         behind: Option<&WriteBehind>,
     ) -> Result<Range<u64>, AppendError> {
-        self.begin_change().await?;
+        let behind = behind.filter(|limits| self.journaling.is_in_use || limits.is_direct());
+        self.check_poisoned()?;
+        if self.unfinished {
+            Box::pin(self.begin_change()).await?;
+        }
         let start = self.end_index();
         self.check_records(records)?;
         if self.may_seal() {
@@ -161,9 +169,9 @@ impl<E: SegmentEnv> Log<E> {
     }
 
     /// Appends the first records, as many as fit into one segment, and returns their number.
-    async fn append_some(
+    async fn append_some<R: Appendable>(
         &mut self,
-        records: &[Append<'_>],
+        records: &[R],
         behind: Option<&WriteBehind>,
     ) -> Result<usize, AppendError> {
         let mut count = records.len();
@@ -176,14 +184,14 @@ impl<E: SegmentEnv> Log<E> {
             // The first record is always appended, whatever its length: the segment was not full.
             let fits = records.iter().take_while(|record| {
                 let fits = length < limit;
-                length += CHUNK_HEADER_LENGTH as u64 + record.value_len();
+                length += CHUNK_HEADER_LENGTH as u64 + record.value_bytes();
                 fits
             });
             count = fits.count().max(1);
         }
         let durable = self.durable;
         let stored = self.write_segment_bytes();
-        let length = |record: &Append<'_>| CHUNK_HEADER_LENGTH as u64 + record.value_len();
+        let length = |record: &R| CHUNK_HEADER_LENGTH as u64 + record.value_bytes();
         let aim = stored + records[..count].iter().map(length).sum::<u64>();
         if self.is_write_ahead_due(self.write_segment(), aim) {
             Box::pin(self.write_ahead(aim)).await;
@@ -219,7 +227,7 @@ impl<E: SegmentEnv> Log<E> {
     }
 
     /// Validates the records themselves, whatever the state of the log.
-    pub(super) fn check_records(&self, records: &[Append<'_>]) -> Result<(), AppendError> {
+    pub(super) fn check_records(&self, records: &[impl Appendable]) -> Result<(), AppendError> {
         let end = self.end_index();
         if end.checked_add(records.len() as u64).is_none() {
             return Err(AppendError::Full { end });
@@ -227,17 +235,14 @@ impl<E: SegmentEnv> Log<E> {
         let max = self.options.record_bytes_max;
         let mut last = self.last_key();
         for record in records {
-            let bytes = record.value_len();
+            let (bytes, key) = (record.value_bytes(), record.fields().key);
             if bytes > max {
                 return Err(AppendError::TooLarge { bytes, max });
             }
-            if record.key < last {
-                return Err(AppendError::KeyWentBack {
-                    last,
-                    given: record.key,
-                });
+            if key < last {
+                return Err(AppendError::KeyWentBack { last, given: key });
             }
-            last = record.key;
+            last = key;
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::segment::Segment;
 pub(super) struct FlushScheduler {
     records: u64,
     bytes: u64,
-    /// By the environment's clock.
+    /// By the environment's clock. It is kept only for a policy that depends on it.
     synced_ms: i64,
     /// Number of consecutive syncs with few appended bytes.
     small_syncs: u32,
@@ -36,7 +36,8 @@ impl FlushScheduler {
     }
 
     /// Records the start of a sync of the whole log.
-    pub(super) fn syncing(&mut self, now_ms: i64) {
+    #[inline]
+    pub(super) fn syncing(&mut self, policy: FlushPolicy, now_ms: impl FnOnce() -> i64) {
         let is_small = self.bytes < WRITE_AHEAD_BELOW_BYTES;
         self.small_syncs = if is_small {
             self.small_syncs.saturating_add(1)
@@ -44,7 +45,10 @@ impl FlushScheduler {
             0
         };
         self.sync_bytes = self.bytes;
-        (self.records, self.bytes, self.synced_ms) = (0, 0, now_ms);
+        (self.records, self.bytes) = (0, 0);
+        if matches!(policy, FlushPolicy::Every { ms: Some(_), .. }) {
+            self.synced_ms = now_ms();
+        }
     }
 
     /// The last sync went to a journal, for which preallocated blocks of the store have no use.
@@ -144,7 +148,7 @@ mod tests {
         );
         scheduler.appended(1, 0);
         assert!(scheduler.is_due(policy, || 1000));
-        scheduler.syncing(1001);
+        scheduler.syncing(policy, || 1001);
         assert!(!scheduler.is_due(policy, || 1050));
         scheduler.appended(1, 500);
         assert!(scheduler.is_due(policy, || 1001));
@@ -155,11 +159,11 @@ mod tests {
         let mut scheduler = FlushScheduler::default();
         for _ in 0..WRITE_AHEAD_AFTER_SYNCS {
             scheduler.appended(1, 10);
-            scheduler.syncing(0);
+            scheduler.syncing(FlushPolicy::OnRequest, || 0);
         }
         assert_eq!(scheduler.small_syncs, WRITE_AHEAD_AFTER_SYNCS);
         scheduler.appended(1, WRITE_AHEAD_BELOW_BYTES);
-        scheduler.syncing(0);
+        scheduler.syncing(FlushPolicy::OnRequest, || 0);
         assert_eq!(scheduler.small_syncs, 0);
     }
 
@@ -177,7 +181,7 @@ mod tests {
         assert_eq!(ahead_of(0, u64::MAX), WRITE_AHEAD_STEP_MAX);
         let mut scheduler = FlushScheduler::default();
         scheduler.appended(2, 300);
-        scheduler.syncing(0);
+        scheduler.syncing(FlushPolicy::OnRequest, || 0);
         scheduler.appended(1, 10);
         assert_eq!(scheduler.sync_bytes, 300);
     }

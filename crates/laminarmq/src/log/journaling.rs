@@ -159,10 +159,11 @@ impl<E: LogEnv> SyncTicket<E> {
     /// # Panics
     ///
     /// If the ticket has no tail.
+    #[inline]
     pub fn journaled(mut self) -> (SyncDone, DeferredSync<E>) {
         let store = self
             .tail
-            .and(self.jobs.pop())
+            .and(self.jobs.first)
             .expect("the ticket has a tail");
         self.done.is_journaled = true;
         (self.done, DeferredSync(store))

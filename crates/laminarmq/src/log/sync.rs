@@ -20,15 +20,34 @@ use crate::segment::{Segment, SegmentEnd};
 /// Dropping it loses nothing: the next ticket covers the same records and more.
 #[must_use = "nothing is durable until the ticket has run and was completed"]
 pub struct SyncTicket<E: LogEnv> {
-    pub(super) jobs: Vec<E::Sync>,
+    pub(super) jobs: Syncs<E::Sync>,
     pub(super) tail: Option<Tail<E>>,
     pub(super) done: SyncDone,
+}
+
+/// The syncs of a ticket, in their order. Most tickets have one, which needs no allocation.
+pub(super) struct Syncs<S> {
+    pub(super) first: Option<S>,
+    others: Vec<S>,
+}
+
+impl<S> Syncs<S> {
+    fn push(&mut self, sync: S) {
+        match self.first {
+            None => self.first = Some(sync),
+            Some(_) => self.others.push(sync),
+        }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &S> {
+        self.first.iter().chain(&self.others)
+    }
 }
 
 impl<E: LogEnv> fmt::Debug for SyncTicket<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SyncTicket")
-            .field("syncs", &self.jobs.len())
+            .field("syncs", &self.jobs.iter().count())
             .field("done", &self.done)
             .finish()
     }
@@ -97,7 +116,10 @@ impl<E: LogEnv> Log<E> {
         if self.synced == self.changes || self.poisoned.is_some() {
             return None;
         }
-        let mut jobs = Vec::new();
+        let mut jobs = Syncs {
+            first: None,
+            others: Vec::new(),
+        };
         let mut indexes = Vec::new();
         let last = self.segments.len() - 1;
         for (number, segment) in self.segments.iter().enumerate() {
@@ -113,7 +135,8 @@ impl<E: LogEnv> Log<E> {
         if self.names_changed_at.max(self.installed_at) > self.synced {
             jobs.push(self.env.names_sync_handle());
         }
-        self.flush_scheduler.syncing(self.env.now_ms());
+        self.flush_scheduler
+            .syncing(self.options.flush, || self.env.now_ms());
         let done = SyncDone {
             log: Arc::clone(&self.truncations),
             up_to: self.end_index(),
@@ -123,7 +146,7 @@ impl<E: LogEnv> Log<E> {
             end: self.store_end(),
             is_journaled: false,
         };
-        let tail = self.tail().filter(|_| jobs.len() == 1);
+        let tail = jobs.others.is_empty().then(|| self.tail()).flatten();
         Some(SyncTicket { jobs, tail, done })
     }
 
@@ -191,7 +214,8 @@ impl<E: SegmentEnv> Log<E> {
     /// If a sync fails. The log is then poisoned permanently.
     pub async fn sync(&mut self) -> Result<(), SyncError> {
         self.check_poisoned()?;
-        self.flush_scheduler.syncing(self.env.now_ms());
+        self.flush_scheduler
+            .syncing(self.options.flush, || self.env.now_ms());
         if self.synced < self.changes {
             if let Err((segment, source)) = self.sync_files().await {
                 self.poison("syncing", source.kind());

@@ -26,8 +26,7 @@ impl<E: SegmentEnv> Log<E> {
         records: &[Append<'_>],
         limits: &WriteBehind,
     ) -> Result<Range<u64>, AppendError> {
-        let behind = (self.journaling.is_in_use || limits.is_direct()).then_some(limits);
-        self.append_all(records, behind).await
+        self.append_from(records, Some(limits)).await
     }
 
     /// Whether [`Log::append_behind`] uses no file for this many records, whose values have `value_bytes` in all.

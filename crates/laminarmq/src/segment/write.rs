@@ -8,7 +8,7 @@ use crate::env::{LogFile, WriteBehind};
 use crate::error::is_out_of_descriptors;
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, IndexEntry, chunk};
 use crate::limits::COPY_BYTES_MAX;
-use crate::record::Append;
+use crate::record::{Append, Appendable};
 
 /// A failed write of one or more records.
 #[derive(Debug)]
@@ -22,23 +22,45 @@ pub(crate) enum Run {
 impl<F: LogFile> Segment<F> {
     /// Appends records with one write: all of them or none. After an error the segment is unchanged, unless the
     /// error says otherwise. `durable` is the log's durable index, at most this segment's end. With `behind`, the write may wait.
-    pub(crate) async fn append_run(
+    pub(crate) async fn append_run<R: Appendable>(
         &mut self,
-        records: &[Append<'_>],
+        records: &[R],
         durable: u64,
         behind: Option<&WriteBehind>,
     ) -> Result<(), Run> {
+        let mut scratch = Scratch::take();
+        let (length, summary) = self.encode_run(records, durable, &mut scratch);
+        if let Err(error) = write(&mut self.files.store, records, &scratch, behind).await {
+            return Err(Box::pin(self.undo(error)).await);
+        }
+        assert_eq!(
+            self.files.store.len(),
+            length,
+            "the store grew by the written bytes"
+        );
+        self.appended(&scratch.entries, length, summary);
+        scratch.recycle();
+        Ok(())
+    }
+
+    /// Fills `scratch` with the bytes and the index entries of the next records. Returns the length and the summary with them.
+    #[inline]
+    fn encode_run(
+        &self,
+        records: &[impl Appendable],
+        durable: u64,
+        scratch: &mut Scratch,
+    ) -> (u64, Summary) {
         let mut summary = self.summary;
         let mut length = self.store_length;
         let first = self.end();
-        let mut scratch = Scratch::take();
-        for (number, record) in records.iter().enumerate() {
+        for (number, given) in records.iter().enumerate() {
             let index = first + number as u64;
-            let value_length = record.value_len();
+            let (record, value_length) = (given.fields(), given.value_bytes());
             let header = ChunkHeader {
                 flags: chunk::FIRST | chunk::LAST,
                 length: u32::try_from(value_length).expect("callers check the record's length"),
-                checksum: self.framing.values.of_pieces(record.value),
+                checksum: self.framing.values.of_record(given),
                 ..record.chunk_header(index, durable, summary.last_chunk_crc)
             };
             // In place, because a copy of the header would wait for the stores that have just written it.
@@ -48,11 +70,11 @@ impl<F: LogFile> Segment<F> {
                 .last_chunk_mut()
                 .expect("the buffer ends with the header");
             let crc = header.encode_into(self.framing.seed, place);
-            for (piece_number, piece) in record.value.iter().enumerate() {
-                if piece.len() <= COPY_BYTES_MAX {
-                    scratch.copy(piece);
-                } else {
-                    scratch.stretches.push(Stretch::Given(number, piece_number));
+            for (piece_number, piece) in given.pieces().as_ref().iter().enumerate() {
+                match piece.len() {
+                    0 => {}
+                    1..=COPY_BYTES_MAX => scratch.copy(piece),
+                    _ => scratch.stretches.push(Stretch::Given(number, piece_number)),
                 }
             }
             let entry = IndexEntry {
@@ -69,17 +91,7 @@ impl<F: LogFile> Segment<F> {
             scratch.entries.push(entry);
             length += CHUNK_HEADER_LENGTH as u64 + value_length;
         }
-        if let Err(error) = write(&mut self.files.store, records, &scratch, behind).await {
-            return Err(Box::pin(self.undo(error)).await);
-        }
-        assert_eq!(
-            self.files.store.len(),
-            length,
-            "the store grew by the written bytes"
-        );
-        self.appended(&scratch.entries, length, summary);
-        scratch.recycle();
-        Ok(())
+        (length, summary)
     }
 
     /// As [`Segment::append_short`], for a store with preallocated, memory-mapped space that accepts the header and
@@ -243,15 +255,15 @@ impl<F: LogFile> Segment<F> {
     }
 }
 
-async fn write<F: LogFile>(
+async fn write<F: LogFile, R: Appendable>(
     store: &mut F,
-    records: &[Append<'_>],
+    records: &[R],
     scratch: &Scratch,
     behind: Option<&WriteBehind>,
 ) -> io::Result<()> {
     let slice = |stretch: &Stretch| match stretch {
         Stretch::Copied(range) => IoSlice::new(&scratch.bytes[range.clone()]),
-        Stretch::Given(record, piece) => IoSlice::new(records[*record].value[*piece]),
+        Stretch::Given(record, piece) => IoSlice::new(records[*record].pieces().as_ref()[*piece]),
     };
     let (mut one, mut several);
     let slices: &mut [IoSlice<'_>] = if let [stretch] = scratch.stretches.as_slice() {

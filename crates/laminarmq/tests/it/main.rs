@@ -11,6 +11,7 @@ mod hooked;
 mod repair;
 mod replay;
 
+mod appendable;
 mod beside;
 mod conformance;
 mod crash;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use laminarmq::LogEnv;
 
 use crate::state::LogStart;
+use crate::unwritten::Placed;
 use crate::{DiskJob, LogIndex, Offset, PeerMessage, PersistJob, ReplicaId, Role, Term, Token};
 
 /// The result of one [`Replica::advance`](crate::Replica::advance). The caller must perform all of
@@ -44,6 +45,19 @@ pub struct Effects<E: LogEnv> {
     pub doubt_resolved: bool,
     /// More commands are ready: call `advance` again once these are applied.
     pub more: bool,
+    /// Memory for the entries of an append, which is empty between them.
+    pub(crate) placed: Vec<Placed>,
+}
+
+impl<E: LogEnv> Effects<E> {
+    /// Resets what the caller has read. It has emptied the lists, and taken the job.
+    pub(crate) fn reuse(&mut self) {
+        debug_assert!(self.messages.is_empty() && self.commands.is_empty() && self.jobs.is_empty());
+        debug_assert!(self.appended.is_empty() && self.committed.is_empty());
+        debug_assert!(self.dropped.is_empty() && self.persist.is_none());
+        (self.reset, self.high_watermark, self.leadership) = (None, None, None);
+        (self.must_reopen, self.doubt_resolved, self.more) = (false, false, false);
+    }
 }
 
 impl<E: LogEnv> Default for Effects<E> {
@@ -62,6 +76,7 @@ impl<E: LogEnv> Default for Effects<E> {
             leadership: None,
             doubt_resolved: false,
             more: false,
+            placed: Vec::new(),
         }
     }
 }

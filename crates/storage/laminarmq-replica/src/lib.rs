@@ -77,6 +77,7 @@ pub use losses::Corruption;
 pub use membership::{
     MEMBERS_MAX, MemberStep, Membership, MembershipAt, MembershipChange, MembershipError,
 };
+pub use memory::free_spare_capacity;
 pub use message::{
     AppendResult, Copies, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, RepairReply,
     RepairRequest, StoredEntry, VoteReply,
@@ -87,7 +88,7 @@ pub use replica::{
     CommittedTier, Damage, DoubtOutcome, EarlyTrim, FetchPlan, FetchQuery, FileRange, FoundOffset,
     Isolation, OFFSETS_PER_COMMAND, OffsetAfterLoss, OffsetAnswer, OffsetQuery, OffsetSearch,
     PeerProgress, Piece, ProducerDescription, Proposed, Reach, Replica, ReplicaDescription,
-    TimeTarget, TrimProposed, command_offsets, end_of_empty_batch,
+    SteadyState, TimeTarget, TrimProposed, command_offsets, end_of_empty_batch,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,

@@ -6,12 +6,18 @@ use std::collections::VecDeque;
 const KEPT_BYTES: usize = 1 << 10;
 
 /// Shrinks a queue that is less than a third full.
-pub(crate) fn free_spare_capacity<T>(queue: &mut VecDeque<T>) {
+#[inline]
+pub fn free_spare_capacity<T>(queue: &mut VecDeque<T>) {
     let kept = (KEPT_BYTES / size_of::<T>()).max(4);
     if queue.capacity() > kept.max(3 * queue.len()) {
-        // A copy, because the allocator leaves a hole behind a block that shrinks in place.
-        let mut smaller = VecDeque::with_capacity(kept.max(2 * queue.len()));
-        smaller.append(queue);
-        *queue = smaller;
+        move_to_smaller(queue, kept.max(2 * queue.len()));
     }
+}
+
+/// A copy, because the allocator leaves a hole behind a block that shrinks in place.
+#[cold]
+fn move_to_smaller<T>(queue: &mut VecDeque<T>, capacity: usize) {
+    let mut smaller = VecDeque::with_capacity(capacity);
+    smaller.append(queue);
+    *queue = smaller;
 }

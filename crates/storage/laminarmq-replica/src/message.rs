@@ -289,6 +289,16 @@ impl Payload {
         }
     }
 
+    /// The first buffer that is not empty. That of a batch has its whole header.
+    #[inline]
+    pub(crate) fn front(&self) -> &[u8] {
+        if self.head.is_empty() {
+            &self.body
+        } else {
+            &self.head
+        }
+    }
+
     /// The buffers in order.
     #[must_use]
     pub fn pieces(&self) -> [&[u8]; 2] {

@@ -1,11 +1,11 @@
 //! Payloads of entries that are not in the log yet.
 //!
-//! The raft crate handles only a number for each proposed or received entry; the payload waits here
-//! under that number. Numbers increase, also in the order in which the raft crate returns entries
-//! for the log. A payload that is skipped was therefore superseded, and is dropped. The queue is
-//! empty after each `Ready` of the raft crate.
+//! The raft crate handles only the kind of each proposed or received entry; the payload waits here under
+//! the index and the term of that entry. The queue is in the order of the log, and a payload that the
+//! raft crate skips was superseded. It is empty after each `Ready` of the raft crate.
 
 use std::collections::VecDeque;
+use std::ops::RangeBounds;
 
 use laminarmq_kafka::batch::{BatchHeader, CheckedBatch};
 
@@ -16,7 +16,7 @@ use crate::{Ending, EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token}
 #[derive(Debug)]
 pub(crate) enum Waiting {
     /// A batch that was proposed to this replica; its header is written when its offset is known.
-    Batch(Box<CheckedBatch>),
+    Batch(CheckedBatch),
     /// A batch that was proposed with its offsets.
     Imported(Box<ImportedBatch>),
     /// A checkpoint of the producer state, created when its index is known.
@@ -44,6 +44,7 @@ impl Waiting {
         }
     }
 
+    #[inline]
     fn bytes(&self) -> u64 {
         match self {
             Self::Batch(batch) => batch.size() as u64,
@@ -57,7 +58,6 @@ impl Waiting {
 /// A queued payload and its expected position in the log.
 #[derive(Debug)]
 pub(crate) struct Queued {
-    number: u64,
     pub(crate) at: LogPoint,
     /// The offset after the entry, if it is appended at `at`.
     pub(crate) next_offset: Offset,
@@ -69,11 +69,13 @@ pub(crate) struct Queued {
 #[derive(Debug, Default)]
 pub(crate) struct PayloadQueue {
     queued: VecDeque<Queued>,
-    next_number: u64,
     bytes: u64,
+    /// The tokens of the payloads that were dropped.
+    superseded: Vec<Token>,
 }
 
 impl PayloadQueue {
+    #[inline]
     pub(crate) fn free_spare_capacity(&mut self) {
         crate::memory::free_spare_capacity(&mut self.queued);
     }
@@ -91,30 +93,25 @@ impl PayloadQueue {
         self.queued.iter().map(|queued| &queued.waiting)
     }
 
-    /// The number of the next payload.
-    pub(crate) fn next_number(&self) -> u64 {
-        self.next_number
-    }
-
-    /// Adds a payload and returns its number.
+    /// Adds the payload of an entry that the raft crate has accepted, and that replaces all from its index on.
+    #[inline]
     pub(crate) fn push(
         &mut self,
         at: LogPoint,
         next_offset: Offset,
         token: Option<Token>,
         waiting: Waiting,
-    ) -> u64 {
-        let number = self.next_number;
-        self.next_number += 1;
+    ) {
+        if self.queued.back().is_some_and(|it| it.at.index >= at.index) {
+            self.drop_range(self.queued.partition_point(|it| it.at.index < at.index)..);
+        }
         self.bytes += waiting.bytes();
         self.queued.push_back(Queued {
-            number,
             at,
             next_offset,
             token,
             waiting,
         });
-        number
     }
 
     /// The offset after the entry at that position, if it is queued.
@@ -134,27 +131,36 @@ impl PayloadQueue {
     }
 
     /// The offset after the last queued entry.
+    #[inline]
     pub(crate) fn last_offset(&self) -> Option<Offset> {
         self.queued.back().map(|queued| queued.next_offset)
     }
 
-    /// Removes and returns the payload with this number. The tokens of skipped payloads are added
-    /// to `superseded`.
-    pub(crate) fn take(&mut self, number: u64, superseded: &mut Vec<Token>) -> Option<Queued> {
-        while let Some(queued) = self.queued.pop_front() {
-            self.bytes -= queued.waiting.bytes();
-            if queued.number == number {
-                return Some(queued);
-            }
-            superseded.extend(queued.token);
+    /// Removes and returns the payload of this entry.
+    #[inline]
+    pub(crate) fn take(&mut self, at: LogPoint) -> Option<Queued> {
+        if self.queued.front()?.at != at {
+            self.drop_range(..self.queued.iter().position(|it| it.at == at)?);
         }
-        None
+        self.bytes -= self.queued[0].waiting.bytes();
+        self.queued.pop_front()
     }
 
-    /// Drops all payloads.
-    pub(crate) fn clear(&mut self, superseded: &mut Vec<Token>) {
-        superseded.extend(self.queued.drain(..).filter_map(|queued| queued.token));
-        self.bytes = 0;
+    /// Drops all payloads. Returns their tokens, and those of all that were superseded since the last call.
+    #[inline]
+    pub(crate) fn clear(&mut self) -> Vec<Token> {
+        if !self.is_empty() {
+            self.drop_range(..);
+        }
+        std::mem::take(&mut self.superseded)
+    }
+
+    #[cold]
+    fn drop_range(&mut self, range: impl RangeBounds<usize>) {
+        for queued in self.queued.drain(range) {
+            self.bytes -= queued.waiting.bytes();
+            self.superseded.extend(queued.token);
+        }
     }
 }
 
@@ -164,47 +170,43 @@ mod tests {
 
     use super::*;
 
-    fn push(queue: &mut PayloadQueue, index: u64, token: u64) -> u64 {
-        let at = LogPoint {
+    fn point(index: u64, term: u32) -> LogPoint {
+        LogPoint {
             index: LogIndex(index),
-            term: Term(1),
-        };
+            term: Term(term),
+        }
+    }
+
+    fn push(queue: &mut PayloadQueue, at: LogPoint, token: u64) {
         let waiting = Waiting::Own(
             EntryKind::Command,
             Payload::whole(Bytes::from_static(b"abc")),
         );
-        queue.push(at, Offset(index * 10), Some(Token(token)), waiting)
+        queue.push(at, Offset(token * 10), Some(Token(token)), waiting);
     }
 
     #[test]
     fn skipped_payloads_are_superseded() {
         let mut queue = PayloadQueue::default();
-        let numbers: Vec<_> = (0..5).map(|i| push(&mut queue, i, i)).collect();
+        (0..5).for_each(|index| push(&mut queue, point(index, 1), index));
         assert_eq!(queue.bytes(), 15);
-        let mut superseded = Vec::new();
-        let taken = queue.take(numbers[2], &mut superseded).expect("waits");
+        let taken = queue.take(point(2, 1)).expect("waits");
         assert_eq!(taken.token, Some(Token(2)));
-        assert_eq!(superseded, [Token(0), Token(1)]);
         assert_eq!(queue.bytes(), 6);
-        queue.clear(&mut superseded);
-        assert_eq!(superseded, [0, 1, 3, 4].map(Token));
+        assert_eq!(queue.clear(), [0, 1, 3, 4].map(Token));
         assert_eq!((queue.bytes(), queue.is_empty()), (0, true));
-        assert!(queue.take(numbers[3], &mut superseded).is_none());
+        assert!(queue.take(point(3, 1)).is_none());
     }
 
     #[test]
-    fn the_newest_entry_at_a_place_counts() {
+    fn an_entry_replaces_those_from_its_index_on() {
         let mut queue = PayloadQueue::default();
-        push(&mut queue, 7, 0);
-        let at = LogPoint {
-            index: LogIndex(7),
-            term: Term(2),
-        };
-        let waiting = Waiting::Own(EntryKind::Command, Payload::default());
-        queue.push(at, Offset(99), None, waiting);
-        assert_eq!(queue.offset_after(LogIndex(7), Term(2)), Some(Offset(99)));
-        assert_eq!(queue.offset_after(LogIndex(7), Term(1)), Some(Offset(70)));
-        assert_eq!(queue.offset_after(LogIndex(7), Term(3)), None);
-        assert_eq!(queue.last_offset(), Some(Offset(99)));
+        (6..9).for_each(|index| push(&mut queue, point(index, 1), index));
+        push(&mut queue, point(7, 2), 20);
+        assert_eq!(queue.offset_after(LogIndex(6), Term(1)), Some(Offset(60)));
+        assert_eq!(queue.offset_after(LogIndex(7), Term(2)), Some(Offset(200)));
+        assert_eq!(queue.offset_after(LogIndex(7), Term(1)), None);
+        assert_eq!((queue.last_offset(), queue.bytes()), (Some(Offset(200)), 6));
+        assert_eq!(queue.clear(), [7, 8, 6, 20].map(Token));
     }
 }

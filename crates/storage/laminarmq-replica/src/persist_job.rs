@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laminarmq::{Log, LogEnv, SyncDone, SyncTicket};
+use laminarmq::{FileEnv, Log, LogEnv, SyncDone, SyncTicket};
 
 use crate::state::{RaftStateFile, StateFs, StateWriteError};
 use crate::{GroupId, GroupState};
@@ -24,6 +24,9 @@ pub struct PersistJob<E: LogEnv> {
     pub(crate) synced: Option<SyncDone>,
     failure: Option<StateWriteError>,
 }
+
+// Each sync of a partition builds one, and moves its result to the shard.
+const _: () = assert!(size_of::<PersistJob<FileEnv>>() <= 600 && size_of::<PersistDone>() <= 176);
 
 /// What a job may or must write to the journal.
 pub(crate) enum JournalUse {
@@ -122,6 +125,7 @@ impl<E: LogEnv> PersistJob<E> {
 
     /// The result of a job that has no further step.
     #[must_use]
+    #[inline]
     pub fn finish(self) -> PersistDone {
         assert_eq!(self.next_step(), PersistStep::Done);
         PersistDone::new(self.id, self.synced, self.failure.map_or(Ok(()), Err))

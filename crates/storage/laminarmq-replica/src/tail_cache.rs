@@ -58,6 +58,7 @@ impl TailCache {
     }
 
     /// Adds the newest entry of the log. It stays at least until the next [`Self::shrink`].
+    #[inline]
     pub(crate) fn push(&mut self, entry: Cached) {
         if let Some(last) = self.entries.back() {
             assert_eq!(
@@ -80,10 +81,12 @@ impl TailCache {
     }
 
     /// Evicts the entries beyond the size limit.
+    #[inline]
     pub(crate) fn shrink(&mut self) {
         self.shrink_to(self.bytes_max);
     }
 
+    #[inline]
     pub(crate) fn shrink_to(&mut self, bytes: u64) {
         while self.bytes > bytes {
             let Some(oldest) = self.entries.pop_front() else {
@@ -100,6 +103,7 @@ impl TailCache {
     }
 
     /// Drops every entry below `end`.
+    #[inline]
     pub(crate) fn evict_below(&mut self, end: LogIndex) {
         while let Some(oldest) = self.entries.pop_front_if(|entry| entry.at.index < end) {
             self.bytes -= oldest.cost();

@@ -24,9 +24,16 @@ impl TermRuns {
     }
 
     /// The term of the entry at `index`; `None` outside the log.
+    #[inline]
     pub(crate) fn get(&self, index: LogIndex) -> Option<Term> {
         if index >= self.end {
             return None;
+        }
+        // Nearly all lookups are of recent entries.
+        if let Some(&(first, term)) = self.runs.last()
+            && first <= index
+        {
+            return Some(term);
         }
         let run = self.runs.partition_point(|&(first, _)| first <= index);
         Some(self.runs[run.checked_sub(1)?].1)

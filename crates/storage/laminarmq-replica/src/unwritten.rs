@@ -6,6 +6,9 @@
 
 use std::collections::VecDeque;
 
+use laminarmq::{Append, Appendable};
+use laminarmq_kafka::batch::CRC_COVERS_FROM;
+
 use crate::tail_cache::Cached;
 use crate::{Appended, LogIndex, Offset, Token};
 
@@ -16,10 +19,38 @@ pub(crate) struct Placed {
     pub(crate) timestamp: i64,
     pub(crate) next_offset: Offset,
     pub(crate) token: Option<Token>,
+    /// The CRC in the header of a batch, if this node has verified it.
+    pub(crate) verified_crc: Option<u32>,
+}
+
+impl Appendable for Placed {
+    #[inline]
+    fn fields(&self) -> Append<'_> {
+        Append {
+            term: self.cached.at.term.get(),
+            kind: self.cached.kind.as_u8(),
+            flags: self.cached.flags,
+            key: self.cached.base_offset.get(),
+            timestamp: self.timestamp,
+            value: &[],
+        }
+    }
+
+    #[inline]
+    fn pieces(&self) -> impl AsRef<[&[u8]]> {
+        self.cached.payload.pieces()
+    }
+
+    #[inline]
+    fn known_checksum(&self) -> Option<(&[u8], u32)> {
+        let crc = self.verified_crc?;
+        Some((&self.cached.payload.front()[..CRC_COVERS_FROM], crc))
+    }
 }
 
 impl Placed {
     /// The event to report once the entry is written.
+    #[inline]
     pub(crate) fn appended(&self) -> Option<Appended> {
         Some(Appended {
             token: self.token?,

@@ -87,6 +87,13 @@ fn flush_job(job: Box<PersistJob<FileEnv>>) -> FlushJob {
     }
 }
 
+fn unpack(input: ShardInput) -> Vec<ShardInput> {
+    match input {
+        Input::Several(inputs) => inputs,
+        single => vec![single],
+    }
+}
+
 impl Bench {
     fn new() -> Self {
         let root = tempfile::tempdir().unwrap();
@@ -136,10 +143,8 @@ impl Bench {
     }
 
     fn result(&mut self) -> (GroupId, PersistDone) {
-        if self.results.is_empty()
-            && let Some(Input::Several(results)) = self.mailbox.blocking_recv()
-        {
-            self.results = results;
+        if self.results.is_empty() {
+            self.results = unpack(self.mailbox.blocking_recv().unwrap());
         }
         match self.results.pop() {
             Some(Input::Persisted { group, done }) => (group, done),
@@ -170,8 +175,8 @@ fn jobs_complete_after_their_state_is_saved() {
     assert!(replica.advance().is_ok() && replica.is_watermark_known());
     bench.threads.finish();
     let mut rest = bench.results.len();
-    while let Ok(Input::Several(results)) = bench.mailbox.try_recv() {
-        rest += results.len();
+    while let Ok(results) = bench.mailbox.try_recv() {
+        rest += unpack(results).len();
     }
     assert_eq!(rest, 19);
 }

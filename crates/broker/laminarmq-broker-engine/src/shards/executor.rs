@@ -12,10 +12,11 @@ use laminarmq_broker_node::cluster::{Cluster, Isr, PartitionLeader};
 use laminarmq_broker_node::disk::removals::Removals;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_metadata::host::LogEvent;
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, LogIndex};
 use laminarmq_shard::envelope::Envelope;
 use laminarmq_shard::queues::QueueBudget;
-use laminarmq_shard::{CacheLimits, Output, QueueOutput};
+use laminarmq_shard::{CacheLimits, Output, PartitionStatus, QueueOutput};
+use laminarmq_types::ShardError;
 use laminarmq_types::ids::{METADATA_GROUP, NodeId};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -76,17 +77,35 @@ impl Executor {
     /// Empties the list.
     pub(super) fn execute(&mut self, outputs: &mut Vec<Output<BrokerTypeConfig>>) {
         // Other threads and nodes begin their work while this one responds.
-        let is_urgent = |it: &mut _| matches!(it, Output::Persist { .. } | Output::Send(_));
-        outputs
-            .extract_if(.., is_urgent)
-            .for_each(|output| self.perform(output));
+        for output in outputs.iter_mut() {
+            if matches!(output, Output::Persist { .. } | Output::Send(_)) {
+                self.perform(output);
+            }
+        }
         self.hand_over();
         // A fetch that follows an acknowledgement must find that its partition has changed.
-        outputs
-            .extract_if(.., |it| matches!(it, Output::Status { .. }))
-            .for_each(|output| self.perform(output));
-        for output in outputs.drain(..) {
-            self.perform(output);
+        for output in &*outputs {
+            if let Output::Status { group, status } = output {
+                self.publish(*group, status);
+            }
+        }
+        outputs.iter_mut().for_each(|output| self.perform(output));
+        outputs.clear();
+    }
+
+    fn publish(&self, group: GroupId, status: &PartitionStatus) {
+        let wiring = &self.wiring;
+        let term = status.epoch;
+        let node = status.leader.and_then(NodeId::of);
+        (wiring.cluster.leaders).learn(group, PartitionLeader { term, node });
+        if status.has_share_groups {
+            wiring.queue_observer.record_share_groups();
+        }
+        if let Some(route) = wiring.router.route(group) {
+            route.watch.update(*status);
+        }
+        if status.awaits_groups {
+            wiring.router.awaiting_groups.notify_one();
         }
     }
 
@@ -128,39 +147,58 @@ impl Executor {
         }
     }
 
+    fn answer_command(&self, reply: CommandReply, result: Result<LogIndex, ShardError>) {
+        match reply {
+            CommandReply::Once(reply) => drop(reply.send(result)),
+            CommandReply::Host { group, token } => self.notify(LogEvent::Proposed {
+                group,
+                token,
+                result,
+            }),
+        }
+    }
+
     /// Executes an output. If the requester no longer waits for a response, the response is dropped.
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
-    fn perform(&mut self, output: Output<BrokerTypeConfig>) {
-        let cluster = &self.wiring.cluster;
-        match output {
+    #[inline(always)]
+    fn perform(&mut self, output: &mut Output<BrokerTypeConfig>) {
+        // A status was published before.
+        if matches!(output, Output::Taken | Output::Status { .. }) {
+            return;
+        }
+        match std::mem::replace(output, Output::Taken) {
             Output::Persist { job, entries, .. } => self.flush_jobs.push(FlushJob {
                 job,
                 entries,
                 shard: self.wiring.number,
             }),
+            Output::Appended { reply, result } => drop(reply.result.send(result)),
+            other => self.perform_other(other),
+        }
+    }
+
+    #[inline(never)]
+    fn perform_other(&mut self, output: Output<BrokerTypeConfig>) {
+        let cluster = &self.wiring.cluster;
+        match output {
+            Output::Persist { .. }
+            | Output::Appended { .. }
+            | Output::Status { .. }
+            | Output::Taken => {
+                unreachable!("`perform` has executed it")
+            }
             Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
             Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
             Output::Queue(group, output) => self.perform_for_queues(group, *output),
             Output::Backup(output) => output.deliver(),
-            Output::Appended { reply, result } => drop(reply.result.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),
             Output::Measured { reply, results } => drop(reply.send(results)),
-            Output::Described { reply, result } => reply(result),
+            Output::Described { reply, result } => reply(*result),
             Output::TrimPreview { reply, result } => reply(result),
-            Output::Compactable { reply, result } => reply(result),
+            Output::Compactable { reply, result } => reply(*result),
             Output::Scrub { reply, result } => reply(*result),
             Output::Installed { reply, result } => reply(result),
-            Output::Proposed { reply, result } => match reply {
-                CommandReply::Once(reply) => drop(reply.send(result)),
-                CommandReply::Host { group, token } => {
-                    self.notify(LogEvent::Proposed {
-                        group,
-                        token,
-                        result,
-                    });
-                }
-            },
+            Output::Proposed { reply, result } => self.answer_command(reply, result),
             Output::Trimmed { reply, result } => drop(reply.send(result)),
             Output::Changed { reply, result } => drop(reply.send(result)),
             Output::Command {
@@ -175,20 +213,6 @@ impl Executor {
             Output::Reset { group } => self.notify(LogEvent::Reset { group }),
             Output::LeadershipChanged { group, leads } => {
                 self.notify(LogEvent::LeadershipChanged { group, leads });
-            }
-            Output::Status { group, status } => {
-                let term = status.epoch;
-                let node = status.leader.and_then(NodeId::of);
-                cluster.leaders.learn(group, PartitionLeader { term, node });
-                if status.has_share_groups {
-                    self.wiring.queue_observer.record_share_groups();
-                }
-                if let Some(route) = self.wiring.router.route(group) {
-                    route.watch.update(status);
-                }
-                if status.awaits_groups {
-                    self.wiring.router.awaiting_groups.notify_one();
-                }
             }
             Output::InSync {
                 group,

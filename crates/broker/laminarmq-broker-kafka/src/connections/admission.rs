@@ -4,7 +4,7 @@
 //! records would be there twice. The end of a connection is hidden behind its unread bytes, so only a write reveals it. After a long
 //! wait, the broker therefore sends the start of the response before it stores the request. A request that is not stored is not charged.
 
-use super::frame::{Announced, Frame, FrameError, FrameReader};
+use super::frame::{Announced, Arrival, FrameError, FrameReader};
 use super::outgoing::Received;
 use super::writer::{Queued, Work};
 use crate::handlers::Peer;
@@ -40,18 +40,25 @@ const TRANSACTIONAL_PRODUCE_VERSION: i16 = 3;
 /// The first version of Produce with compact strings.
 const FLEXIBLE_PRODUCE_VERSION: i16 = 9;
 
-/// Reads a frame once the quotas of its client allow that. `None`: the client has left.
-pub(super) async fn next_frame(
-    frames: &mut FrameReader<ReadHalf>,
+/// Reads a frame once the quotas of its client allow that. Also returns whether no further one has arrived. `None`: the client has left.
+pub(super) async fn next_frame<'a>(
+    frames: &'a mut FrameReader<ReadHalf>,
     node: &NodeContext,
     peer: &Peer,
     queue: &mpsc::Sender<Queued>,
-) -> Result<Option<Frame>, FrameError> {
-    let Some(announced) = frames.begin().await? else {
+) -> Result<Option<(Arrival<'a>, bool)>, FrameError> {
+    if !frames.wait_for_bytes().await? {
         return Ok(None);
-    };
-    if !throttles::is_on(node) {
-        return frames.finish(announced).await.map(Some);
+    }
+    let has_quotas = throttles::is_on(node);
+    if !has_quotas && let Some(memory) = frames.reserve_whole() {
+        let is_last = !frames.has_frame_after(&memory);
+        return Ok(Some((frames.lend(memory), is_last)));
+    }
+    let announced = frames.begin().await?;
+    if !has_quotas {
+        let frame = frames.finish(announced).await?;
+        return Ok(Some((frame.into(), !frames.has_frame())));
     }
     // Boxed, so that connections without quotas do not hold its state.
     Box::pin(async {
@@ -74,7 +81,7 @@ pub(super) async fn next_frame(
         if let Some(charge) = charge {
             charge.keep();
         }
-        Ok(Some(frame))
+        Ok(Some((frame.into(), !frames.has_frame())))
     })
     .await
 }

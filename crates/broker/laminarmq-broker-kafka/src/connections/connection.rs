@@ -1,13 +1,14 @@
 //! A client connection. One task reads, decodes and starts the requests in order; another one writes the responses in
 //! the same order.
 //!
-//! - At most `requests_in_flight` requests are pending. At the limit, no more are read.
+//! - At most `requests_in_flight` produce requests with one batch are pending, and as many others. At either limit, no more are read.
 //! - Produce requests are read only as fast as they are acknowledged.
 //! - A request holds its memory until it has run, and a batch until it is in the log.
 //! - A request that must wait for its quota is not read before its turn.
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
 
 use super::admission;
+use super::batches::Batches;
 use super::frame::{Frame, FrameError, FrameReader};
 use super::login::LoginEnd;
 use super::login::pending::Established;
@@ -18,7 +19,6 @@ use super::writer::{self, Queued, Work};
 use crate::handlers::lists::{self, RequestError};
 use crate::handlers::{
     self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
-    produce_single,
 };
 use bytes::Bytes;
 use laminarmq_broker_node::base::env::pause;
@@ -26,10 +26,12 @@ use laminarmq_broker_node::base::movable::Movable;
 use laminarmq_broker_node::base::supervisor::propagate;
 use laminarmq_broker_node::cluster::control;
 use laminarmq_broker_node::limits::security::logins::DELETED_USER_DRAIN;
+use laminarmq_broker_node::metrics::Moment;
 use laminarmq_broker_node::net::{Activity, Opening};
 use laminarmq_broker_services::security::logins::{self, Ending, Identity};
 use laminarmq_broker_services::security::throttles;
 use laminarmq_broker_services::{Caller, NodeContext, Origin, RequestContext, respond_to_control};
+use laminarmq_kafka::frame::LEN_BYTES;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{ApiKey, DecodeError, Reader, RequestHeader};
 use laminarmq_security::ReadHalf;
@@ -185,90 +187,111 @@ async fn read_requests(
     let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, account);
     let mut frames = frames.counting(Arc::clone(&peer.activity));
     let mut pacing = Pacing::new();
-    let mut stopping = context.stopping.clone();
-    let mut end = pin!(async {
-        tokio::select! {
-            _ = stopping.wait_for(|stop| *stop) => Ok(()),
-            () = queue.closed() => Ok(()),
-            ending = revoked(context, identity) => Err(LoginEnd::from(ending).into()),
-        }
-    });
-    // Checks for shutdown and reads the clock once per read from the socket, not once per frame.
+    let mut batches = Batches::new(context, &queue);
+    let mut end = pin!(end_of_reading(context, &queue, identity));
+    // Checks for shutdown, reads the clock and wakes the shards once per read from the socket, not once per frame.
     loop {
-        let mut next = tokio::select! {
+        let first = tokio::select! {
             biased;
             end = &mut end => return end,
             frame = admission::next_frame(&mut frames, context, peer, &queue) => frame?,
         };
-        if next.is_none() {
+        let Some((mut frame, is_alone)) = first else {
             return Ok(());
-        }
+        };
         let arrived = context.metrics.now();
-        while let Some(frame) = next {
-            let bytes = frame.bytes.len();
-            let (api, work) = match &mut session {
-                Some(session) if session.takes(&frame.bytes)? => {
-                    let (api, response) =
-                        Box::pin(session.renew(context, peer, frame.bytes)).await?;
-                    (api, Work::Other(Box::new(Answer::from(response).into())))
+        batches.begin(is_alone);
+        loop {
+            let (bytes, has_quotas) = (frame.bytes.len(), throttles::is_on(context));
+            let is_of_login = (session.as_ref()).map_or(Ok(false), |it| it.takes(&frame.bytes));
+            let mut api = ApiKey::Produce;
+            if matches!(is_of_login, Ok(false))
+                && let Some(request) = SingleProduce::parse(&frame.bytes)
+            {
+                let (of_client, batch) =
+                    batches.receive(peer, (&frame.bytes, frame.memory), &request);
+                if has_quotas {
+                    Box::pin(batches.run.add_metered(of_client, peer, request, batch)).await;
+                } else if let Some(rest) = batches.run.add(of_client, request, batch) {
+                    batches.pending.complete(rest, arrived).await;
                 }
-                _ => start(context, peer, frame, !frames.has_frame()).await?,
-            };
-            let request = Received { api, arrived };
-            let has_large_response = work.holds_response();
-            let place = match queue.try_reserve() {
-                Ok(place) => Ok(place),
-                Err(_) => queue.reserve().await,
-            };
-            let Ok(place) = place else { return Ok(()) };
-            place.send(Queued { work, request });
-            session.as_mut().map_or(Ok(()), Session::check)?;
-            if has_large_response {
-                peer.accounts.responses.wait_below_limit().await;
+            } else {
+                if !batches.pass_on(arrived).await {
+                    return Ok(());
+                }
+                let login = if is_of_login? { session.as_mut() } else { None };
+                // Boxed, so that each connection does not hold the state of the largest handler.
+                let starting =
+                    Box::pin(start(context, peer, (frame.into(), arrived), login, &queue));
+                let Some(started) = starting.await? else {
+                    return Ok(());
+                };
+                api = started;
             }
-            if pacing.count(api, bytes) {
+            let is_paced = pacing.count(api, bytes);
+            if (is_paced || batches.is_full()) && !batches.pass_on(arrived).await {
+                return Ok(());
+            }
+            if is_paced {
                 tokio::select! {
                     biased;
                     () = pacing.wait(&context.env, &queue, arrived) => {}
                     end = &mut end => return end,
                 }
             }
-            next = if throttles::is_on(context) {
-                None
-            } else {
-                frames.ready()
+            let Some(next) = (!throttles::is_on(context))
+                .then(|| frames.ready())
+                .flatten()
+            else {
+                break;
             };
+            frame = next;
+        }
+        if !batches.pass_on(arrived).await {
+            return Ok(());
         }
     }
 }
 
-/// Decodes a request and starts it, which fixes its position in the order of execution. `is_last`: no further one has arrived.
+/// Waits until the broker stops, the writer ends, or the login is revoked.
+async fn end_of_reading(
+    context: &Arc<NodeContext>,
+    queue: &mpsc::Sender<Queued>,
+    identity: Option<&Identity>,
+) -> Result<(), CloseReason> {
+    let mut stopping = context.stopping.clone();
+    tokio::select! {
+        _ = stopping.wait_for(|stop| *stop) => Ok(()),
+        () = queue.closed() => Ok(()),
+        ending = revoked(context, identity) => Err(LoginEnd::from(ending).into()),
+    }
+}
+
+/// Decodes any other request, starts it, and queues it for the writer. `login` is set if the request renews that. `None`: the writer has ended.
 async fn start(
     context: &NodeContext,
     peer: &Peer,
-    Frame {
-        bytes: frame,
-        memory,
-    }: Frame,
-    is_last: bool,
-) -> Result<(ApiKey, Work), CloseReason> {
-    let frame_length = frame.len();
-    let memory = FrameMemory::reserved(memory);
-    let client = &peer.activity.client;
-    client.record_received((size_of::<i32>() + frame_length) as u64);
-    if let Some(request) = SingleProduce::parse(&frame) {
-        context.metrics.requests.received(ApiKey::Produce);
-        let client_id = SingleProduce::client_id(&frame);
-        client.record_id(client_id);
-        let context = RequestContext::new(context, &peer.caller)
-            .with_client_id(client_id)
-            .with_client(client);
-        let starting = pin!(produce_single::start(context, request, memory, is_last));
-        let started = peer.meter.timed(context, ApiKey::Produce, starting).await;
-        return Ok((ApiKey::Produce, Work::SingleProduce(started)));
+    (Frame { bytes, memory }, arrived): (Frame, Moment),
+    mut login: Option<&mut Session>,
+    queue: &mpsc::Sender<Queued>,
+) -> Result<Option<ApiKey>, CloseReason> {
+    let (api, work) = match &mut login {
+        Some(session) => {
+            let (api, response) = Box::pin(session.renew(context, peer, bytes)).await?;
+            (api, Work::Other(Box::new(Answer::from(response).into())))
+        }
+        None => start_other(context, peer, bytes, FrameMemory::reserved(memory)).await?,
+    };
+    let has_large_response = work.holds_response();
+    let request = Received { api, arrived };
+    if !(Queued { work, request }).send_to(queue).await {
+        return Ok(None);
     }
-    // Boxed, because each small produce request would otherwise copy the state of the largest handler.
-    Box::pin(start_other(context, peer, frame, memory)).await
+    login.map_or(Ok(()), Session::check)?;
+    if has_large_response {
+        peer.accounts.responses.wait_below_limit().await;
+    }
+    Ok(Some(api))
 }
 
 async fn start_other(
@@ -277,6 +300,7 @@ async fn start_other(
     frame: Bytes,
     mut memory: FrameMemory,
 ) -> Result<(ApiKey, Work), CloseReason> {
+    (peer.activity.client).record_received((LEN_BYTES + frame.len()) as u64);
     if frame.starts_with(control::MAGIC) {
         let context = RequestContext::new(context, &peer.caller).with_client(&peer.activity.client);
         let answer = Answer::from(vec![respond_to_control(context, &frame).await]).charged_to(peer);

@@ -1,21 +1,23 @@
 //! Reads request frames from a socket: a length of four bytes, followed by the request.
 //!
-//! - Each frame is stored in one buffer. Bytes that were read ahead before the length was known (at most
-//!   [`READ_AHEAD_BYTES`]) are copied into it; the rest is read into it directly.
-//! - The buffer of a short frame has exactly its size, so keeping a batch of it keeps no other data in memory.
-//! - Frames that were read ahead completely are returned without waiting, see [`FrameReader::ready`].
+//! - Frames that were read ahead completely are lent without waiting, see `FrameReader::ready`. What is kept of them is copied, so
+//!   that it keeps no other data in memory.
+//! - Each other frame gets one buffer. Bytes that were read ahead before the length was known (at most [`READ_AHEAD_BYTES`]) are
+//!   copied into it; the rest is read into it directly.
 //! - A frame takes its memory from the [`Account`] of its connection as its bytes arrive. An announced length allocates nothing.
 //! - The connection is closed if a part of a frame that has its memory is not complete within [`FRAME_WAIT_MAX`].
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use futures_util::FutureExt;
 use laminarmq_broker_node::base::budget::{Account, Reservation};
 use laminarmq_broker_node::limits::{
     FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_WAIT_MAX, READ_AHEAD_BYTES,
 };
 use laminarmq_broker_node::net::{Activity, Timer};
+use laminarmq_kafka::frame::LEN_BYTES;
 use laminarmq_security::tls::looks_like_tls;
 use std::io;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -25,6 +27,48 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 pub struct Frame {
     pub bytes: Bytes,
     pub memory: Reservation,
+}
+
+/// The same, as it has arrived.
+#[derive(Debug)]
+pub(super) struct Arrival<'a> {
+    pub(super) bytes: ArrivedBytes<'a>,
+    pub(super) memory: Reservation,
+}
+
+#[derive(Debug)]
+pub(super) enum ArrivedBytes<'a> {
+    /// In the buffer of the connection.
+    Lent(&'a [u8]),
+    Own(Bytes),
+}
+
+impl Deref for ArrivedBytes<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Lent(bytes) => bytes,
+            Self::Own(bytes) => bytes,
+        }
+    }
+}
+
+impl From<Frame> for Arrival<'_> {
+    fn from(Frame { bytes, memory }: Frame) -> Self {
+        let bytes = ArrivedBytes::Own(bytes);
+        Self { bytes, memory }
+    }
+}
+
+impl From<Arrival<'_>> for Frame {
+    fn from(Arrival { bytes, memory }: Arrival<'_>) -> Self {
+        let bytes = match bytes {
+            ArrivedBytes::Lent(bytes) => Bytes::copy_from_slice(bytes),
+            ArrivedBytes::Own(bytes) => bytes,
+        };
+        Self { bytes, memory }
+    }
 }
 
 /// Why no further frame can be read.
@@ -75,8 +119,10 @@ pub struct FrameReader<R> {
 #[derive(Debug)]
 struct Input<R> {
     socket: R,
-    /// Bytes that were read but do not belong to a frame yet. At most [`READ_AHEAD_BYTES`].
-    ahead: BytesMut,
+    /// The bytes of the latest reads. At most [`READ_AHEAD_BYTES`].
+    buffer: Vec<u8>,
+    /// The number of them that belong to frames already.
+    taken: usize,
     frame_bytes_max: u32,
     account: Account,
     activity: Arc<Activity>,
@@ -91,7 +137,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self {
             input: Input {
                 socket,
-                ahead: BytesMut::new(),
+                buffer: Vec::new(),
+                taken: 0,
                 frame_bytes_max,
                 account,
                 activity: Arc::default(),
@@ -111,30 +158,40 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     ///
     /// Not cancel-safe: if the future is dropped before it completes, no further frames can be read.
     pub async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
-        match self.begin().await? {
-            Some(announced) => self.finish(announced).await.map(Some),
-            None => Ok(None),
+        if !self.wait_for_bytes().await? {
+            return Ok(None);
         }
+        if let Some(frame) = self.ready() {
+            return Ok(Some(frame.into()));
+        }
+        let announced = self.begin().await?;
+        self.finish(announced).await.map(Some)
     }
 
-    /// The first step of [`Self::next`], which takes no memory.
-    pub(super) async fn begin(&mut self) -> Result<Option<Announced>, FrameError> {
+    /// The first step of [`Self::next`]. Returns false if the client has closed the connection.
+    pub(super) async fn wait_for_bytes(&mut self) -> Result<bool, FrameError> {
         let Self { input, idle, timer } = self;
-        while input.ahead.is_empty() {
+        while input.ahead().is_empty() {
             match timer.limit(*idle, input.read_ahead()).await {
-                Ok(Ok(0)) => return Ok(None),
+                Ok(Ok(0)) => return Ok(false),
                 Ok(read) => _ = read?,
                 Err(_) if input.activity.client.held_jobs.any() => {}
                 Err(_) => return Err(FrameError::Idle),
             }
         }
+        Ok(true)
+    }
+
+    /// The second step, which takes no memory.
+    pub(super) async fn begin(&mut self) -> Result<Announced, FrameError> {
+        let Self { input, timer, .. } = self;
         input.activity.begin();
-        in_time(timer, input.fill_ahead(size_of::<i32>())).await?;
-        let announced = input.ahead.get_i32();
+        in_time(timer, input.fill_ahead(LEN_BYTES)).await?;
+        let announced = i32::from_be_bytes(input.take(LEN_BYTES).try_into().expect("its size"));
         let max = input.frame_bytes_max;
         match u32::try_from(announced) {
             Ok(length) if (FRAME_BYTES_MIN..=max).contains(&length) => {
-                Ok(Some(Announced(length as usize)))
+                Ok(Announced(length as usize))
             }
             _ if looks_like_tls(&announced.to_be_bytes()) => Err(FrameError::Tls),
             _ => Err(FrameError::Length {
@@ -148,7 +205,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(super) async fn peek(&mut self, Announced(length): Announced) -> Result<&[u8], FrameError> {
         let length = length.min(READ_AHEAD_BYTES);
         in_time(&mut self.timer, self.input.fill_ahead(length)).await?;
-        Ok(&self.input.ahead[..length])
+        Ok(&self.input.ahead()[..length])
     }
 
     /// The last step of [`Self::next`].
@@ -177,20 +234,43 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Whether the client is known to have closed the connection after the last frame. Does not wait.
     pub(super) fn has_ended(&mut self) -> bool {
-        self.input.ahead.is_empty()
+        self.input.ahead().is_empty()
             && matches!(self.input.read_ahead().now_or_never(), Some(Ok(0) | Err(_)))
     }
 
     /// Returns the next frame if it was read ahead completely and its memory is available. `None` does not
     /// mean that there are no more frames: use [`Self::next`].
-    pub fn ready(&mut self) -> Option<Frame> {
-        self.input.ready()
+    pub(super) fn ready(&mut self) -> Option<Arrival<'_>> {
+        self.reserve_whole().map(|memory| self.lend(memory))
+    }
+
+    /// The first step of [`Self::ready`].
+    pub(super) fn reserve_whole(&self) -> Option<Reservation> {
+        self.input.reserve_whole()
+    }
+
+    /// The second step, with the result of the first.
+    pub(super) fn lend(&mut self, memory: Reservation) -> Arrival<'_> {
+        self.input.activity.begin();
+        let bytes = ArrivedBytes::Lent(&self.input.take(LEN_BYTES + memory.bytes())[LEN_BYTES..]);
+        Arrival { bytes, memory }
     }
 
     /// Whether a whole frame was read ahead.
-    pub fn has_frame(&self) -> bool {
-        self.input.whole_length().is_some()
+    pub(super) fn has_frame(&self) -> bool {
+        whole_length(self.input.ahead()).is_some()
     }
+
+    /// The same, after the frame that has this memory and is not lent yet.
+    pub(super) fn has_frame_after(&self, memory: &Reservation) -> bool {
+        whole_length(&self.input.ahead()[LEN_BYTES + memory.bytes()..]).is_some()
+    }
+}
+
+/// The length of the first frame, if all of it is there.
+fn whole_length(bytes: &[u8]) -> Option<u32> {
+    let (length, rest) = bytes.split_first_chunk::<LEN_BYTES>()?;
+    Some(u32::from_be_bytes(*length)).filter(|length| *length as usize <= rest.len())
 }
 
 async fn in_time(
@@ -202,14 +282,18 @@ async fn in_time(
 }
 
 impl<R: AsyncRead + Unpin> Input<R> {
-    /// The length of the next frame, if all of it was read ahead.
-    fn whole_length(&self) -> Option<u32> {
-        let length = u32::from_be_bytes(*self.ahead.first_chunk()?);
-        (self.ahead.len() - 4 >= length as usize).then_some(length)
+    /// The bytes that were read, and do not belong to a frame yet.
+    fn ahead(&self) -> &[u8] {
+        &self.buffer[self.taken..]
     }
 
-    fn ready(&mut self) -> Option<Frame> {
-        let length = self.whole_length()?;
+    fn take(&mut self, length: usize) -> &[u8] {
+        self.taken += length;
+        &self.buffer[self.taken - length..self.taken]
+    }
+
+    fn reserve_whole(&self) -> Option<Reservation> {
+        let length = whole_length(self.ahead())?;
         // `begin` reports an invalid length as an error.
         if !(FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) {
             return None;
@@ -220,18 +304,13 @@ impl<R: AsyncRead + Unpin> Input<R> {
             return None;
         }
         debug_assert_eq!(memory.bytes(), length, "it is shorter than any part");
-        self.activity.begin();
-        self.ahead.advance(4);
-        let bytes = Bytes::copy_from_slice(&self.ahead[..length]);
-        self.ahead.advance(length);
-        Some(Frame { bytes, memory })
+        Some(memory)
     }
 
     /// Reads until the buffer has `end` bytes.
     async fn fill(&mut self, buffer: &mut Vec<u8>, end: usize) -> Result<(), FrameError> {
-        let ahead = self.ahead.len().min(end - buffer.len());
-        buffer.extend_from_slice(&self.ahead[..ahead]);
-        self.ahead.advance(ahead);
+        let ahead = self.ahead().len().min(end - buffer.len());
+        buffer.extend_from_slice(self.take(ahead));
         while buffer.len() < end {
             let missing = end - buffer.len();
             let mut space = (&mut *buffer).limit(missing);
@@ -245,7 +324,7 @@ impl<R: AsyncRead + Unpin> Input<R> {
     }
 
     async fn fill_ahead(&mut self, length: usize) -> Result<(), FrameError> {
-        while self.ahead.len() < length {
+        while self.ahead().len() < length {
             if self.read_ahead().await? == 0 {
                 return Err(FrameError::Cut);
             }
@@ -254,9 +333,10 @@ impl<R: AsyncRead + Unpin> Input<R> {
     }
 
     async fn read_ahead(&mut self) -> io::Result<usize> {
-        let room = READ_AHEAD_BYTES - self.ahead.len();
-        self.ahead.reserve(room);
-        let mut space = (&mut self.ahead).limit(room);
+        self.buffer.drain(..std::mem::take(&mut self.taken));
+        let room = READ_AHEAD_BYTES - self.buffer.len();
+        self.buffer.reserve_exact(room);
+        let mut space = (&mut self.buffer).limit(room);
         let read = self.socket.read_buf(&mut space).await?;
         self.account.record_progress(read as u64);
         Ok(read)
@@ -325,7 +405,7 @@ mod tests {
             reader.input.read_ahead().await.unwrap();
             let mut frames = Vec::new();
             while let Some(frame) = reader.ready() {
-                frames.push(frame);
+                frames.push(Frame::from(frame));
             }
             let whole = [12, 116, 129].iter().filter(|end| **end <= cut).count();
             assert_eq!(frames.len(), whole, "{cut}");
@@ -348,7 +428,7 @@ mod tests {
         let first = reader.next().await.unwrap().unwrap();
         assert!(reader.ready().is_none());
         drop(first);
-        assert_eq!(reader.ready().unwrap().bytes, vec![2; length]);
+        assert_eq!(*reader.ready().unwrap().bytes, vec![2; length]);
     }
 
     #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod accepted;
 mod admission;
+mod batches;
 mod connection;
 pub mod frame;
 mod large_batches;

@@ -53,7 +53,7 @@ impl WriteError {
 }
 
 /// The part of a request that is needed until its response is written.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Received {
     pub(super) api: ApiKey,
     /// When the last byte of the request was received.
@@ -162,16 +162,13 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
         Ok(())
     }
 
-    /// Records that the response to this request was added, or that the client expects none.
-    pub(super) async fn answered(&mut self, request: Received) -> Result<(), WriteError> {
+    /// Records that the response to this request was added, or that the client expects none. Returns whether [`Self::flush`] is due.
+    #[must_use]
+    pub(super) fn answered(&mut self, request: Received) -> bool {
         self.answered.push((request.api, request.arrived));
-        if self.joined.is_empty()
+        self.joined.is_empty()
             || self.joined.len() >= JOINED_BYTES_MAX
             || self.answered.len() >= JOINED_RESPONSES_MAX
-        {
-            self.flush().await?;
-        }
-        Ok(())
     }
 
     /// Writes all buffered responses.

@@ -13,13 +13,14 @@ use laminarmq_broker_node::base::movable::in_runtime;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::Ending;
+use laminarmq_kafka::messages::ProduceResponse;
 use std::future::{Future, poll_fn, ready};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::AsyncWrite;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
 /// A request whose response is pending.
 #[derive(Debug)]
@@ -31,12 +32,24 @@ pub(super) struct Queued {
 /// A request that was started, so its position in the order of execution is fixed.
 #[derive(Debug)]
 pub(super) enum Work {
-    SingleProduce(produce_single::Started),
+    /// Those of one read, with a place for each among the pending requests.
+    SingleProduces(Vec<produce_single::Started>, OwnedSemaphorePermit),
     Other(Box<Started>),
     /// A request with a short response that starts once this is confirmed; see [`Outgoing::probe`].
     Probe(oneshot::Sender<()>),
     /// No request. It gets the time at which the earlier ones have their responses; see [`super::pacing`].
     Mark(oneshot::Sender<Duration>),
+}
+
+impl Queued {
+    /// Waits while the queue is full. Returns false if the writer has ended.
+    pub(super) async fn send_to(self, queue: &mpsc::Sender<Self>) -> bool {
+        let place = match queue.try_reserve() {
+            Ok(place) => Ok(place),
+            Err(_) => queue.reserve().await,
+        };
+        place.map(|place| place.send(self)).is_ok()
+    }
 }
 
 impl Work {
@@ -90,8 +103,9 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
                 let _ = confirm.send(context.env.monotonic());
                 continue;
             }
-            Work::SingleProduce(started) => {
-                finish_single(started, &mut out, &context, &peer, &mut timer).await?
+            Work::SingleProduces(mut run, _places) => {
+                finish_run((&mut run, request), &mut out, &context, &peer, &mut timer).await?;
+                continue;
             }
             Work::Other(started) => {
                 if matches!(*started, Started::Deferred(..)) {
@@ -117,13 +131,20 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
             }
         };
         if let Err(reason) = added {
-            out.flush().await?;
-            return Err(WriteError::Refused(reason));
+            return Err(refuse(reason, &mut out).await);
         }
-        out.answered(request).await?;
+        if out.answered(request) {
+            out.flush().await?;
+        }
         peer.activity.end();
     }
     out.close().await
+}
+
+/// Writes the earlier responses, and returns the error that closes the connection.
+async fn refuse<W: AsyncWrite + Unpin>(reason: String, out: &mut Outgoing<W>) -> WriteError {
+    let flushed = out.flush().await;
+    flushed.err().unwrap_or(WriteError::Refused(reason))
 }
 
 /// Releases the memory of the response once it is written or copied.
@@ -146,27 +167,53 @@ async fn send<W: AsyncWrite + Unpin>(
     .await
 }
 
-/// Adds the response to a produce request with one batch. The inner error is the reason to close the connection.
-#[inline]
-async fn finish_single<W: AsyncWrite + Unpin>(
-    mut started: produce_single::Started,
+/// Adds the responses to produce requests with one batch each. None waits for the result of a later one.
+async fn finish_run<W: AsyncWrite + Unpin>(
+    (run, received): (&mut [produce_single::Started], Received),
     out: &mut Outgoing<W>,
     context: &NodeContext,
     peer: &Peer,
     timer: &mut Timer,
-) -> Result<Result<(), String>, WriteError> {
-    if !started.is_ready() {
-        wait(out, started.ready(timer)).await?;
-    }
-    Ok(match started.finish(context) {
-        Ok(Some(finished)) if finished.needs_leader_hint() => {
-            let hinted = wait(out, Box::pin(finished.with_leader_hint(context, peer))).await?;
-            hinted.map(|pieces| out.joined().extend(pieces.concat()))
+) -> Result<(), WriteError> {
+    for started in run {
+        let finished = match started.try_result() {
+            Some(result) => started.finish(result, context, peer, out.joined()),
+            None => {
+                out.flush().await?;
+                let result = started.result(timer).await;
+                started.finish(result, context, peer, out.joined())
+            }
+        };
+        if !matches!(finished, Ok(None)) {
+            // Boxed, so that other connections do not hold its state.
+            Box::pin(finish_unusual(started, finished, out, context, peer)).await?;
         }
-        Ok(Some(finished)) => finished.put_for(context, peer, out.joined()),
-        Ok(None) => Ok(()),
-        Err(reason) => Err(reason),
-    })
+        if out.answered(received) {
+            out.flush().await?;
+        }
+        peer.activity.end();
+    }
+    Ok(())
+}
+
+async fn finish_unusual<W: AsyncWrite + Unpin>(
+    started: &produce_single::Started,
+    finished: Result<Option<Box<ProduceResponse>>, String>,
+    out: &mut Outgoing<W>,
+    context: &NodeContext,
+    peer: &Peer,
+) -> Result<(), WriteError> {
+    let added = match finished {
+        Ok(Some(mut response)) => {
+            wait(out, started.add_leader_hint(&mut response, context, peer)).await?;
+            started.put(&response, context, out.joined())
+        }
+        other => other.map(drop),
+    };
+    match added {
+        Ok(()) => Ok(()),
+        Err(reason) => Err(refuse(reason, out).await),
+    }
 }
 
 /// Waits for a future. If it is not ready, the buffered responses are written first.

@@ -59,9 +59,8 @@ impl FrameMemory {
         }
     }
 
-    /// Gives the only batch all of it.
-    #[inline]
-    pub(super) fn into_batch(self, records: Bytes) -> Sent {
+    /// Gives the only batch of a frame all of it.
+    pub(crate) fn into_batch(self, records: Bytes) -> Sent {
         Sent {
             schedules: None,
             records: detach(records, self.frame_length),

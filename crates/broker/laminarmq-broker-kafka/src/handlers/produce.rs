@@ -16,9 +16,7 @@ use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
 use laminarmq_broker_node::metrics::{Amount, Metrics};
 use laminarmq_broker_node::net::Timer;
-use laminarmq_broker_services::partitions::{
-    Appending, PartitionService, ProduceError, Sent, Wait,
-};
+use laminarmq_broker_services::partitions::{PartitionService, ProduceError, Rest, Sent, Wait};
 use laminarmq_broker_services::security::access::{Permit, Topic, op};
 use laminarmq_broker_services::transactions::Transactional;
 use laminarmq_broker_services::{RequestContext, TopicRef};
@@ -68,7 +66,19 @@ pub(super) struct StartedPartition {
 #[derive(Debug)]
 enum Pending {
     Appending(oneshot::Receiver<Result<Appended, ShardError>>),
-    Known(Result<Appended, ProduceError>),
+    Rejected(Option<Box<ProduceError>>),
+}
+
+/// The result of a batch.
+pub(crate) type Produced = Result<Appended, ProduceError>;
+
+/// Without a result, the shard has stopped, and it is unknown whether the batch was appended.
+#[inline]
+fn confirmed(result: Option<Result<Appended, ShardError>>) -> Produced {
+    match result {
+        Some(result) => Ok(result?),
+        None => Err(ShardError::Unconfirmed.into()),
+    }
 }
 
 pub(super) async fn start(
@@ -84,6 +94,10 @@ pub(super) async fn start(
         .as_deref()
         .map(|id| transactional(context, id, version));
     let mut topics = Vec::with_capacity(request.topic_data.len());
+    let (service, now_ms) = (
+        PartitionService::new(context, &image),
+        context.node.env.now_ms(),
+    );
     let mut handover = Handover::default();
     for TopicProduceData {
         name,
@@ -101,18 +115,16 @@ pub(super) async fn start(
                 Some(_) if request.acks != -1 => Err(ProduceError::TransactionAcks),
                 Some(Some(it)) => Ok(Wait::Transaction(it)),
             };
-            partitions.push(
-                StartedPartition::start(
-                    context,
-                    &image,
-                    permit,
-                    data.index,
-                    memory.split(data.records.unwrap_or_default()),
-                    wait,
-                    Some(&mut handover),
-                )
-                .await,
+            let batch = memory.split(data.records.unwrap_or_default());
+            let (started, rest) = StartedPartition::start(
+                service,
+                permit,
+                data.index,
+                batch,
+                (wait, now_ms),
+                &mut handover,
             );
+            partitions.push_mut(started).complete(rest).await;
         }
         topics.push(StartedTopic { topic, partitions });
     }
@@ -168,40 +180,55 @@ pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
 }
 
 impl StartedPartition {
-    /// Validates a batch and hands it to its partition, unless `wait` is an error or there is no permit.
-    pub(super) async fn start(
-        context: RequestContext<'_>,
-        image: &Image,
+    /// Validates a batch and hands it to its partition, unless `wait` is an error or there is no permit. The rest is for
+    /// [`Self::complete`].
+    #[inline]
+    pub(super) fn start<'a>(
+        service: PartitionService<'a>,
         permit: MayWrite<'_>,
         index: i32,
         batch: Sent,
-        wait: Result<Wait<'_>, ProduceError>,
-        handover: Option<&mut Handover>,
-    ) -> Self {
-        let service = PartitionService::new(context, image);
-        let appending = match (wait, permit) {
-            (Ok(wait), Ok(permit)) => service.produce(permit, index, batch, wait, handover).await,
+        (wait, now_ms): (Result<Wait<'_>, ProduceError>, i64),
+        handover: &'a mut Handover,
+    ) -> (Self, Option<Rest<'a>>) {
+        let produced = match (wait, permit) {
+            (Ok(wait), Ok(permit)) => {
+                service.produce(permit, index, batch, (wait, now_ms), handover)
+            }
             (Ok(_), Err(NoPermit::Denied)) => Err(ProduceError::Denied),
             (Ok(_), Err(NoPermit::UnknownId)) => Err(ProduceError::UnknownTopicId),
             (Err(error), _) => Err(error),
         };
-        match appending {
-            Ok(Appending {
-                append_time_ms,
-                amount,
-                result,
-            }) => Self {
-                index,
-                append_time_ms: append_time_ms.unwrap_or(-1),
-                amount,
-                result: Pending::Appending(result),
-            },
-            Err(error) => Self {
-                index,
-                append_time_ms: -1,
-                amount: Amount::default(),
-                result: Pending::Known(Err(error)),
-            },
+        match produced {
+            Ok((appending, rest)) => {
+                let started = Self {
+                    index,
+                    append_time_ms: appending.append_time_ms.unwrap_or(-1),
+                    amount: appending.amount,
+                    result: Pending::Appending(appending.result),
+                };
+                (started, rest)
+            }
+            Err(error) => (Self::rejected(index, error), None),
+        }
+    }
+
+    /// Does the work that had to wait.
+    pub(super) async fn complete(&mut self, rest: Option<Rest<'_>>) {
+        if let Some(rest) = rest
+            && let Err(error) = rest.await
+        {
+            *self = Self::rejected(self.index, error);
+        }
+    }
+
+    #[cold]
+    fn rejected(index: i32, error: ProduceError) -> Self {
+        Self {
+            index,
+            append_time_ms: -1,
+            amount: Amount::default(),
+            result: Pending::Rejected(Some(Box::new(error))),
         }
     }
 }
@@ -223,8 +250,7 @@ pub(super) async fn finish(
     let all = async {
         for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             // Cancel-safe: after the timeout, the result is still taken below.
-            partition.ready().await;
-            results.push(partition.take());
+            results.push(partition.result().await);
         }
     };
     let _ = timer.limit(wait, all).await;
@@ -233,7 +259,7 @@ pub(super) async fn finish(
         .iter_mut()
         .flat_map(|topic| &mut topic.partitions)
         .skip(waited);
-    results.extend(rest.map(StartedPartition::take));
+    results.extend(rest.map(|it| it.try_result().unwrap_or(Err(ProduceError::TimedOut))));
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     for (partition, result) in partitions.zip(&results) {
         partition.count(metrics, result);
@@ -270,56 +296,48 @@ pub(super) fn failed_silently(error: &ProduceError) -> String {
 }
 
 impl StartedPartition {
-    /// Whether the result is known.
-    pub(super) fn is_ready(&self) -> bool {
-        !matches!(&self.result, Pending::Appending(appended) if appended.is_empty())
-    }
-
-    /// Waits for the result.
-    pub(super) async fn ready(&mut self) {
-        if let Pending::Appending(appended) = &mut self.result {
-            let result = match appended.await {
-                Ok(result) => result.map_err(ProduceError::from),
-                // The shard has stopped. It is unknown whether the batch was appended.
-                Err(_) => Err(ShardError::Unconfirmed.into()),
-            };
-            self.result = Pending::Known(result);
+    /// Waits for the result, which can be taken once. It is cancel-safe.
+    pub(super) async fn result(&mut self) -> Produced {
+        match &mut self.result {
+            Pending::Appending(appended) => confirmed(appended.await.ok()),
+            Pending::Rejected(error) => Err(*error.take().expect("it is taken once")),
         }
     }
 
-    /// Returns the result, or [`ProduceError::TimedOut`] if there is none yet.
-    pub(super) fn take(&mut self) -> Result<Appended, ProduceError> {
-        let taken = Pending::Known(Err(ProduceError::TimedOut));
-        match std::mem::replace(&mut self.result, taken) {
-            Pending::Known(result) => result,
-            Pending::Appending(mut appended) => match appended.try_recv() {
-                Ok(result) => Ok(result?),
-                Err(TryRecvError::Empty) => Err(ProduceError::TimedOut),
-                Err(TryRecvError::Closed) => Err(ShardError::Unconfirmed.into()),
+    /// As [`Self::result`], if that needs no wait.
+    #[inline]
+    pub(super) fn try_result(&mut self) -> Option<Produced> {
+        match &mut self.result {
+            Pending::Appending(appended) => match appended.try_recv() {
+                Err(TryRecvError::Empty) => None,
+                received => Some(confirmed(received.ok())),
             },
+            Pending::Rejected(error) => error.take().map(|error| Err(*error)),
         }
     }
 
-    pub(super) fn count(&self, metrics: &Metrics, result: &Result<Appended, ProduceError>) {
+    /// The log append time in a response.
+    pub(super) fn append_time_ms(&self, appended: &Appended) -> i64 {
+        match appended.repeated {
+            // That of the original.
+            Some(first) if self.append_time_ms >= 0 => first,
+            _ => self.append_time_ms,
+        }
+    }
+
+    pub(super) fn count(&self, metrics: &Metrics, result: &Produced) {
         // Duplicates are not appended again, so they are not counted.
         if matches!(result, Ok(appended) if appended.repeated.is_none()) {
             metrics.data.produced(self.amount);
         }
     }
 
-    pub(super) fn answer(
-        &self,
-        result: Result<Appended, ProduceError>,
-    ) -> PartitionProduceResponse {
+    pub(super) fn answer(&self, result: Produced) -> PartitionProduceResponse {
         match result {
             Ok(appended) => PartitionProduceResponse {
                 index: self.index,
                 base_offset: appended.base_offset.0.cast_signed(),
-                // For a duplicate, the log append time is that of the original.
-                log_append_time_ms: match appended.repeated {
-                    Some(first) if self.append_time_ms >= 0 => first,
-                    _ => self.append_time_ms,
-                },
+                log_append_time_ms: self.append_time_ms(&appended),
                 log_start_offset: appended.start_offset.0.cast_signed(),
                 duplicate_jobs: appended.duplicates.iter().map(duplicate_job).collect(),
                 ..PartitionProduceResponse::default()

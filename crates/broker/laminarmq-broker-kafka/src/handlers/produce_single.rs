@@ -1,159 +1,203 @@
 //! Fast path for Produce requests with a single batch, the most common case: like [`super::produce`],
 //! without the nested lists of topics and partitions.
 
-use super::produce::{StartedPartition, failed_silently, permit_to_write, wait_max};
-use super::{FrameMemory, Peer, encode, leader_hints, unwritable};
-use laminarmq_broker_node::base::routing::Handover;
+use super::produce::{Produced, StartedPartition, failed_silently, permit_to_write, wait_max};
+use super::{Peer, encode, leader_hints, unwritable};
+use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::net::Timer;
-use laminarmq_broker_services::partitions::Wait;
-
-use bytes::Bytes;
+use laminarmq_broker_services::partitions::{PartitionService, ProduceError, Sent, Wait};
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::ApiKey;
 use laminarmq_kafka::messages::ProduceResponse;
-use laminarmq_kafka::messages::produce::{PartitionProduceResponse, TopicProduceResponse};
+use laminarmq_kafka::messages::produce::TopicProduceResponse;
 use laminarmq_kafka::single_produce::{ResponseTo, SingleProduce};
-use std::time::Duration;
+use laminarmq_metadata::Image;
+use std::pin::pin;
+use std::sync::Arc;
 
 /// A request whose batch was handed to its partition.
 #[derive(Debug)]
 pub(crate) struct Started {
     to: ResponseTo,
-    wants_answer: bool,
-    wait: Duration,
+    acks: i16,
+    timeout_ms: i32,
     partition: StartedPartition,
 }
 
-/// The result of a request with one batch.
-#[derive(Debug)]
-pub(crate) struct Finished {
-    to: ResponseTo,
-    response: PartitionProduceResponse,
+/// Requests that arrived together. They share one look at the metadata and the clock, and one input for each shard.
+#[derive(Default)]
+pub(crate) struct Run {
+    /// With the wall clock, in milliseconds. It is taken again after each wait.
+    view: Option<(Arc<Image>, i64)>,
+    has_waited: bool,
+    /// It must be sent before any other request begins, and before the connection waits for anything.
+    handover: Handover,
+    /// A lone request may run its shard. Several go to the mailboxes, where they share a step and another core.
+    pub(crate) is_pipelined: bool,
+    pub(crate) requests: Vec<Started>,
 }
 
-/// The last request that has arrived may run its shard. The others go to the mailbox, where they share a step.
-pub(crate) async fn start(
-    context: RequestContext<'_>,
-    request: SingleProduce,
-    memory: FrameMemory,
-    is_last: bool,
-) -> Started {
-    let SingleProduce {
-        to,
-        acks,
-        timeout_ms,
-        records,
-    } = request;
-    let context = context.with_request("Produce");
-    let image = context.node.image();
-    let batch = memory.into_batch(records);
-    let wait = Wait::of(acks);
-    let name = match to.topic_id() {
-        Some(id) => image.topic_by_id(id).map(|it| &*it.topic.name),
-        None => Some(to.topic()),
-    };
-    let permit = permit_to_write(context, &image, name);
-    let mut handover = Handover::default();
-    let here = is_last.then_some(&mut handover);
-    let partition =
-        StartedPartition::start(context, &image, permit, to.partition(), batch, wait, here).await;
-    if is_last {
-        // Boxed, so that the future of the other requests stays small.
-        Box::pin(handover.send(&context.node.router)).await;
+impl Run {
+    /// Starts a request; `batch` has its records. If it has work that may wait, returns that instead, with the earlier requests.
+    /// The caller must then await the work, and add its result to them.
+    #[inline]
+    pub(crate) fn add<'a>(
+        &'a mut self,
+        context: RequestContext<'a>,
+        request: SingleProduce<'_>,
+        batch: Sent,
+    ) -> Option<(
+        impl Future<Output = Started> + use<'a>,
+        &'a mut Vec<Started>,
+    )> {
+        let (node, context) = (context.node, context.with_request("Produce"));
+        if self.has_waited {
+            self.view = None;
+        }
+        let (image, now_ms) =
+            &*(self.view).get_or_insert_with(|| (node.image(), node.env.now_ms()));
+        let name = match request.to.topic_id() {
+            Some(id) => image.topic_by_id(id).map(|it| &*it.topic.name),
+            None => Some(request.topic_name),
+        };
+        let (partition, rest) = StartedPartition::start(
+            PartitionService::new(context, image),
+            permit_to_write(context, image, name),
+            request.to.partition(),
+            batch,
+            (Wait::of(request.acks), *now_ms),
+            &mut self.handover,
+        );
+        let mut started = Started {
+            to: request.to,
+            acks: request.acks,
+            timeout_ms: request.timeout_ms,
+            partition,
+        };
+        self.has_waited = rest.is_some();
+        if rest.is_none() {
+            self.requests.push(started);
+            return None;
+        }
+        let completing = async move {
+            started.partition.complete(rest).await;
+            started
+        };
+        Some((completing, &mut self.requests))
     }
-    Started {
-        wants_answer: acks != 0,
-        wait: wait_max(acks, timeout_ms),
-        partition,
-        to,
+
+    /// Gives the batches to their shards.
+    pub(crate) async fn send(&mut self, router: &Router) {
+        self.view = None;
+        if self.is_pipelined {
+            self.handover.send_to_mailboxes(router).await;
+        } else {
+            self.handover.send(router).await;
+        }
+    }
+
+    /// As [`Self::add`] with its wait and [`Self::send`], and charges the time to the quota of the client.
+    pub(crate) async fn add_metered(
+        &mut self,
+        context: RequestContext<'_>,
+        peer: &Peer,
+        request: SingleProduce<'_>,
+        batch: Sent,
+    ) {
+        let adding = pin!(async {
+            if let Some((completing, requests)) = self.add(context, request, batch) {
+                requests.push(completing.await);
+            }
+            self.send(&context.node.router).await;
+        });
+        peer.meter.timed(context, ApiKey::Produce, adding).await;
     }
 }
 
 impl Started {
-    /// Whether the result of the batch is known.
-    pub(crate) fn is_ready(&self) -> bool {
-        self.partition.is_ready()
+    /// The result of the batch, if it is known.
+    #[inline]
+    pub(crate) fn try_result(&mut self) -> Option<Produced> {
+        self.partition.try_result()
     }
 
-    /// Waits for the batch, at most for the client's timeout.
-    pub(crate) async fn ready(&mut self, timer: &mut Timer) {
-        let _ = timer.limit(self.wait, self.partition.ready()).await;
+    /// Waits for the result of the batch, at most for the client's timeout.
+    pub(crate) async fn result(&mut self, timer: &mut Timer) -> Produced {
+        let limit = wait_max(self.acks, self.timeout_ms);
+        let result = timer.limit(limit, self.partition.result()).await;
+        result.unwrap_or(Err(ProduceError::TimedOut))
     }
 
-    /// Returns the result, which is a timeout if the batch is not ready. Returns `None` if the client expects no response. An
-    /// error closes the connection.
-    pub(crate) fn finish(mut self, node: &NodeContext) -> Result<Option<Finished>, String> {
-        let result = self.partition.take();
-        self.partition.count(&node.metrics, &result);
-        match result {
-            Err(error) if !self.wants_answer => Err(failed_silently(&error)),
-            result => Ok(self.wants_answer.then(|| Finished {
-                response: self.partition.answer(result),
-                to: self.to,
-            })),
-        }
-    }
-}
-
-impl Finished {
-    /// Appends the response to `out`. An error closes the connection.
-    pub(crate) fn put_for(
-        self,
+    /// Appends the usual response to `out`, unless the client expects none. Returns any other one, for [`Self::put`]. An error closes
+    /// the connection.
+    #[inline]
+    pub(crate) fn finish(
+        &self,
+        result: Produced,
         node: &NodeContext,
         peer: &Peer,
         out: &mut Vec<u8>,
-    ) -> Result<(), String> {
-        let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
-        let Self { to, response } = &self;
-        if response.error_code.is_none()
-            && response.duplicate_jobs.is_empty()
-            && throttle_time_ms == 0
-        {
-            to.put_appended(
-                out,
-                response.base_offset,
-                response.log_append_time_ms,
-                response.log_start_offset,
-            );
-            return Ok(());
+    ) -> Result<Option<Box<ProduceResponse>>, String> {
+        self.partition.count(&node.metrics, &result);
+        if self.acks == 0 {
+            return result.map(|_| None).map_err(|it| failed_silently(&it));
         }
-        let pieces = encode(node, &to.header(), &self.into_response(throttle_time_ms))
-            .map_err(|error| unwritable(&error))?;
+        let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
+        match result {
+            Ok(appended) if appended.duplicates.is_empty() && throttle_time_ms == 0 => {
+                self.to.put_appended(
+                    out,
+                    appended.base_offset.0.cast_signed(),
+                    self.partition.append_time_ms(&appended),
+                    appended.start_offset.0.cast_signed(),
+                );
+                Ok(None)
+            }
+            other => Ok(Some(self.response(other, throttle_time_ms))),
+        }
+    }
+
+    #[cold]
+    fn response(&self, result: Produced, throttle_time_ms: i32) -> Box<ProduceResponse> {
+        let topic = TopicProduceResponse {
+            name: self.to.topic().to_owned(),
+            topic_id: self.to.topic_id().unwrap_or_default(),
+            partition_responses: vec![self.partition.answer(result)],
+        };
+        Box::new(ProduceResponse {
+            responses: vec![topic],
+            throttle_time_ms,
+            ..ProduceResponse::default()
+        })
+    }
+
+    /// Names the leader in a response that sends the client elsewhere. That may wait for an election.
+    pub(crate) async fn add_leader_hint(
+        &self,
+        response: &mut ProduceResponse,
+        node: &NodeContext,
+        peer: &Peer,
+    ) {
+        let code = response.responses[0].partition_responses[0].error_code;
+        if leader_hints::needs_hint(code)
+            && self.to.header().api_version >= leader_hints::PRODUCE_FROM
+        {
+            let context = RequestContext::new(node, &peer.caller);
+            leader_hints::add_to_produce(context, peer, response).await;
+        }
+    }
+
+    /// Appends a response from [`Self::finish`] to `out`. An error closes the connection.
+    pub(crate) fn put(
+        &self,
+        response: &ProduceResponse,
+        node: &NodeContext,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let pieces = encode(node, &self.to.header(), response).map_err(|it| unwritable(&it))?;
         for piece in &pieces {
             out.extend_from_slice(piece);
         }
         Ok(())
-    }
-
-    /// Whether the response must come from [`Self::with_leader_hint`].
-    pub(crate) fn needs_leader_hint(&self) -> bool {
-        leader_hints::needs_hint(self.response.error_code)
-            && self.to.header().api_version >= leader_hints::PRODUCE_FROM
-    }
-
-    /// Returns the response. An error closes the connection.
-    pub(crate) async fn with_leader_hint(
-        self,
-        node: &NodeContext,
-        peer: &Peer,
-    ) -> Result<Vec<Bytes>, String> {
-        let header = self.to.header();
-        let mut response = self.into_response(peer.meter.throttle_time_ms(node, ApiKey::Produce));
-        leader_hints::add_to_produce(RequestContext::new(node, &peer.caller), peer, &mut response)
-            .await;
-        encode(node, &header, &response).map_err(|error| unwritable(&error))
-    }
-
-    fn into_response(self, throttle_time_ms: i32) -> ProduceResponse {
-        let topic = TopicProduceResponse {
-            name: self.to.topic().to_owned(),
-            topic_id: self.to.topic_id().unwrap_or_default(),
-            partition_responses: vec![self.response],
-        };
-        ProduceResponse {
-            responses: vec![topic],
-            throttle_time_ms,
-            ..ProduceResponse::default()
-        }
     }
 }

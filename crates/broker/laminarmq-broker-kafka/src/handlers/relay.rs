@@ -8,11 +8,12 @@ use super::{
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_node::base::budget::{Accounts, Reservation};
+use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
 use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
 use laminarmq_broker_node::net::Timer;
-use laminarmq_broker_services::partitions::{Sent, Wait};
+use laminarmq_broker_services::partitions::{PartitionService, ProduceError, Sent, Wait};
 use laminarmq_broker_services::security::throttles::Meter;
 use laminarmq_broker_services::{
     Caller, KafkaHandlers, NodeContext, RequestContext, respond_to_control,
@@ -80,9 +81,8 @@ async fn append_batch(
     let starting = pin!(start_batch(context, topic_id, batch));
     let mut started = meter.timed(context, ApiKey::Produce, starting).await;
     let wait = change_wait_of(timeout_ms, PRODUCE_WAIT_MAX);
-    // After the timeout, the result says so.
-    let _ = timeout(wait, started.ready()).await;
-    let result = started.take();
+    let result = timeout(wait, started.result()).await;
+    let result = result.unwrap_or(Err(ProduceError::TimedOut));
     started.count(&node.metrics, &result);
     let response = started.answer(result);
     node.metrics
@@ -114,8 +114,14 @@ async fn start_batch(
         records: Bytes::copy_from_slice(batch.records.as_deref().unwrap_or_default()),
         memory: None,
     };
-    let wait = Ok(Wait::InSync);
-    StartedPartition::start(context, &image, permit, batch.index, sent, wait, None).await
+    let service = PartitionService::new(context, &image);
+    let terms = (Ok(Wait::InSync), context.node.env.now_ms());
+    let mut handover = Handover::default();
+    let (mut started, rest) =
+        StartedPartition::start(service, permit, batch.index, sent, terms, &mut handover);
+    started.complete(rest).await;
+    handover.send_to_mailboxes(&context.node.router).await;
+    started
 }
 
 async fn respond(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<Bytes, RelayError> {
@@ -133,26 +139,25 @@ async fn append(
     node: &NodeContext,
     peer: &Peer,
     frame: &Bytes,
-    request: SingleProduce,
+    request: SingleProduce<'_>,
 ) -> Result<Bytes, RelayError> {
-    let context =
-        RequestContext::new(node, &peer.caller).with_client_id(SingleProduce::client_id(frame));
+    let context = RequestContext::new(node, &peer.caller).with_client_id(request.client_id);
     node.metrics.requests.received(ApiKey::Produce);
     peer.meter.admit_request(context).await;
-    let starting = pin!(produce_single::start(
-        context,
-        request,
-        FrameMemory::unreserved(frame.len()),
-        true
-    ));
-    let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
-    started.ready(&mut Timer::default()).await;
-    let finished = started.finish(node).ok().flatten();
-    let mut response = Vec::new();
-    finished
-        .and_then(|it| it.put_for(node, peer, &mut response).ok())
-        .ok_or(RelayError::Unconfirmed)?;
-    Ok(response.into())
+    let batch = FrameMemory::unreserved(frame.len()).into_batch(frame.slice_ref(request.records));
+    let mut run = produce_single::Run::default();
+    run.add_metered(context, peer, request, batch).await;
+    let started = &mut run.requests[0];
+    let result = started.result(&mut Timer::default()).await;
+    let mut out = Vec::new();
+    let put = match started.finish(result, node, peer, &mut out) {
+        Ok(Some(response)) => started.put(&response, node, &mut out),
+        finished => finished.map(drop),
+    };
+    if put.is_err() || out.is_empty() {
+        return Err(RelayError::Unconfirmed);
+    }
+    Ok(out.into())
 }
 
 async fn serve_other(node: &NodeContext, peer: &Peer, frame: Bytes) -> Result<Bytes, RelayError> {

@@ -42,8 +42,8 @@ use std::time::Duration;
 pub struct Limits {
     /// Maximum number of concurrent client connections. Default [`CONNECTIONS_DEFAULT`], at least 1.
     pub connections: usize,
-    /// Maximum number of pending requests per connection. Default [`REQUESTS_IN_FLIGHT_DEFAULT`], at least
-    /// 1.
+    /// Maximum number of pending produce requests with one batch per connection, and of its other pending requests. Default
+    /// [`REQUESTS_IN_FLIGHT_DEFAULT`], at least 1.
     pub requests_in_flight: usize,
     /// Maximum size of the request frames in memory, in bytes. Default [`BYTES_IN_FLIGHT_DEFAULT`], at
     /// least `frame_bytes`.

@@ -28,7 +28,7 @@ pub use lookup::PendingLookup;
 pub use origins::Origin;
 pub use plan::Target;
 pub(crate) use produce::limits_of_size;
-pub use produce::{Appending, Sent, Wait, check_batch};
+pub use produce::{Appending, Rest, Sent, Wait, check_batch};
 pub use read::Batches;
 pub(crate) use read::unreadable;
 pub use service::{PartitionService, Pending};

@@ -11,12 +11,11 @@ use crate::transactions::Transactional;
 use crate::{NodeContext, Origin, Principal};
 use bytes::Bytes;
 use laminarmq_broker_node::base::budget::Reservation;
-use laminarmq_broker_node::base::routing::{AppendReply, Handover, append_input};
+use laminarmq_broker_node::base::routing::{AppendReply, BrokerTypeConfig, Handover, append_input};
 use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use laminarmq_broker_node::metrics::Amount;
 use laminarmq_kafka::batch::{
-    BatchError, BatchHeader, BatchLimits, CheckedBatch, HEADERS_MAX, validate,
-    validate_transactional,
+    BatchHeader, BatchLimits, CheckedBatch, HEADERS_MAX, validate, validate_transactional,
 };
 use laminarmq_metadata::TopicImage;
 use laminarmq_metadata::topics::{SchemaValidation, TimestampType, TopicSettings};
@@ -27,6 +26,7 @@ use laminarmq_types::limits::BATCH_BYTES_MAX;
 use laminarmq_types::queues::dead_letter;
 use laminarmq_types::queues::replacement::is_replacing;
 use laminarmq_types::transactions::{Join, Participant, Producer};
+use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -108,101 +108,131 @@ impl Appending {
     }
 }
 
+/// The work on a batch that may have to wait. After an error, its partition does not get the batch.
+pub type Rest<'a> = Pin<Box<dyn Future<Output = Result<(), ProduceError>> + Send + 'a>>;
+
 impl<'a> PartitionService<'a> {
-    /// Returns once the shard or `handover` has the batch, so consecutive calls keep their order.
-    #[inline]
-    pub async fn produce(
+    /// Does all for a batch that needs no wait, which for most batches includes adding it to `handover`. The caller must await the
+    /// rest before the next call, so that batches keep their order. `now_ms` is from the wall clock.
+    pub fn produce<'h>(
         self,
         permit: Permit<op::Write, Topic<&str>>,
-        partition: i32,
-        Sent {
-            records,
-            memory,
-            schedules,
-        }: Sent,
-        wait: Wait<'_>,
-        mut handover: Option<&mut Handover>,
-    ) -> Result<Appending, ProduceError> {
+        index: i32,
+        sent: Sent,
+        (wait, now_ms): (Wait<'_>, i64),
+        handover: &'h mut Handover,
+    ) -> Result<(Appending, Option<Rest<'h>>), ProduceError>
+    where
+        'a: 'h,
+    {
         let context = self.context;
         if context.failure.is_set() {
             return Err(ShardError::Failed.into());
         }
         let topic = self.writable(permit.name())?;
+        let Some(partition) = topic.topic.partition(index) else {
+            return Err(ProduceError::UnknownPartition);
+        };
+        let settings = &topic.settings;
+        let has_record_checks = settings.schema_validation != SchemaValidation::None
+            || batch_checks::are_checked(settings);
+        let unchecked = has_record_checks.then(|| sent.records.clone());
+        let (batch, join) = self.validate(topic, index, sent.records, wait, now_ms)?;
+        let shard = self.shard_of(partition.group)?;
+        let (reply, result) = oneshot::channel();
+        let appending = Appending::of(&batch, result);
+        let is_converted = settings.compression.target(batch.codec()).is_some();
+        let append = Append {
+            group: partition.group,
+            batch,
+            ack: wait.ack(settings, partition.replication()),
+            ids: sent.schedules,
+            // A wrong clock only starts a segment early or late, so it need not be confirmed.
+            roll_before_ms: settings.retention_in_effect().roll_before_ms(now_ms),
+            reply: AppendReply {
+                result: reply,
+                memory: sent.memory,
+            },
+        };
+        if has_record_checks || is_converted {
+            let rest =
+                self.finish_append(topic, (index, shard), (append, join), unchecked, handover);
+            return Ok((appending, Some(Box::pin(rest))));
+        }
+        handover.add(shard, append_input(append, join));
+        Ok((appending, None))
+    }
+
+    /// Checks the records of a batch, if they are `unchecked`, and converts it to the codec of its topic.
+    async fn finish_append(
+        self,
+        topic: &Arc<TopicImage>,
+        (partition, shard): (i32, usize),
+        (mut append, join): (Append<BrokerTypeConfig>, Option<Box<Join>>),
+        unchecked: Option<Bytes>,
+        handover: &mut Handover,
+    ) -> Result<(), ProduceError> {
+        if let Some(batch) = unchecked {
+            let ids = self
+                .check_records(topic, partition, batch, handover)
+                .await?;
+            append.ids = append.ids.or(ids);
+        }
+        let Some(target) = topic.settings.compression.target(append.batch.codec()) else {
+            handover.add(shard, append_input(append, join));
+            return Ok(());
+        };
+        handover.send(&self.context.router).await;
+        let limits = self.limits(&topic.settings);
+        // Boxed, so that the future of a job stays small.
+        Box::pin(convert_and_append(
+            self.context,
+            shard,
+            (append, join),
+            target,
+            limits,
+        ))
+        .await
+    }
+
+    /// The checks of all batches. Also returns how the batch joins its transaction.
+    #[inline(always)]
+    fn validate(
+        self,
+        topic: &TopicImage,
+        partition: i32,
+        records: Bytes,
+        wait: Wait<'_>,
+        now_ms: i64,
+    ) -> Result<(CheckedBatch, Option<Box<Join>>), ProduceError> {
+        if records.is_empty() {
+            return Err(ProduceError::NoRecords);
+        }
+        let limits = self.limits(&topic.settings);
+        let (mut batch, transactional) = match wait {
+            Wait::Transaction(it) if is_transactional(&records) => {
+                (validate_transactional(records, &limits)?, Some(*it))
+            }
+            _ => (validate(records, &limits)?, None),
+        };
+        apply_settings(self.context, &topic.settings, &mut batch, now_ms)?;
         let participant = Participant {
             topic: topic.topic.id,
             partition,
         };
-        let partition = topic
-            .topic
-            .partition(partition)
-            .ok_or(ProduceError::UnknownPartition)?;
-        let group = partition.group;
-        let settings = &topic.settings;
-        let limits = self.limits(settings);
-        let has_record_checks = settings.schema_validation != SchemaValidation::None
-            || batch_checks::are_checked(settings);
-        let sent = has_record_checks.then(|| records.clone());
-        let (batch, join) = match wait {
-            Wait::Transaction(it) if is_transactional(&records) => {
-                check_in_transaction(context, settings, limits, records, *it, participant)?
-            }
-            _ => (check(context, settings, limits, records, validate)?, None),
-        };
+        let join = transactional.map(|it| join(it, &batch, participant));
+        let join = join.transpose()?;
         self.check_headers(&batch)?;
         self.check_producer(&batch)?;
-        let shard = self.shard_of(group)?;
-        let mut ids = None;
-        if let Some(sent) = sent {
-            // Boxed, so that the future of other topics stays small.
-            let checking =
-                self.check_records(topic, participant.partition, sent, handover.as_deref_mut());
-            ids = Box::pin(checking).await?;
-        }
-        let (reply, result) = oneshot::channel();
-        let appending = Appending::of(&batch, result);
-        let ack = wait.ack(settings, partition.replication());
-        let append = Append {
-            group,
-            batch,
-            ack,
-            ids: schedules.or(ids),
-            // A wrong clock only starts a segment early or late, so it need not be confirmed.
-            roll_before_ms: settings
-                .retention_in_effect()
-                .roll_before_ms(context.env.now_ms()),
-            reply: AppendReply {
-                result: reply,
-                memory,
-            },
-        };
-        if let Some(target) = settings.compression.target(append.batch.codec()) {
-            if let Some(earlier) = handover {
-                Box::pin(earlier.send(&context.router)).await;
-            }
-            // Boxed, so that the future of all other requests stays small.
-            let converting = convert_and_append(context, shard, (append, join), target, limits);
-            Box::pin(converting).await?;
-            return Ok(appending);
-        }
-        if let Some(handover) = handover {
-            handover.add(shard, append_input(append, join));
-            return Ok(appending);
-        }
-        let place = match context.router.try_reserve(shard) {
-            Ok(place) => place,
-            Err(_) => context.router.reserve(shard).await?,
-        };
-        place.send(append_input(append, join));
-        Ok(appending)
+        Ok((batch, join))
     }
 
     #[inline]
     fn writable(self, topic: &str) -> Result<&'a Arc<TopicImage>, ProduceError> {
         self.guard_internal(topic)?;
-        let topic = self
-            .image
-            .topic(topic)
-            .ok_or(ProduceError::UnknownPartition)?;
+        let Some(topic) = self.image.topic(topic) else {
+            return Err(ProduceError::UnknownPartition);
+        };
         if topic.settings.restore.is_some() {
             return Err(ShardError::RestoreInProgress.into());
         }
@@ -221,21 +251,14 @@ impl<'a> PartitionService<'a> {
         topic: &Arc<TopicImage>,
         partition: i32,
         batch: Bytes,
-        mut earlier: Option<&mut Handover>,
+        earlier: &mut Handover,
     ) -> Result<Option<Box<BatchIds>>, ProduceError> {
         let settings = &topic.settings;
         let limits = self.limits(&topic.settings);
         if settings.schema_validation != SchemaValidation::None
             && !self.stores_dead_letters(settings)
         {
-            schema_ids::check(
-                self.context,
-                topic,
-                batch.clone(),
-                limits,
-                earlier.as_deref_mut(),
-            )
-            .await?;
+            schema_ids::check(self.context, topic, batch.clone(), limits, earlier).await?;
         }
         if batch_checks::are_checked(settings) {
             self.check_jobs(topic, partition, batch, limits, earlier)
@@ -296,23 +319,16 @@ fn is_transactional(batch: &[u8]) -> bool {
     BatchHeader::parse(batch).is_ok_and(|it| it.attributes.is_transactional())
 }
 
-fn check_in_transaction(
-    context: &NodeContext,
-    settings: &TopicSettings,
-    limits: BatchLimits,
-    records: Bytes,
+fn join(
     transactional: Transactional<'_>,
+    batch: &CheckedBatch,
     participant: Participant,
-) -> Result<(CheckedBatch, Option<Box<Join>>), ProduceError> {
-    let batch = check(context, settings, limits, records, validate_transactional)?;
+) -> Result<Box<Join>, ShardError> {
     let producer = Producer {
         id: batch.header().producer_id,
         epoch: batch.header().producer_epoch,
     };
-    let join = transactional
-        .join(producer, participant)
-        .map_err(ShardError::from)?;
-    Ok((batch, Some(Box::new(join))))
+    Ok(Box::new(transactional.join(producer, participant)?))
 }
 
 /// Says why a topic with these settings would reject a batch.
@@ -321,40 +337,39 @@ pub fn check_batch(
     settings: &TopicSettings,
     batch: Bytes,
 ) -> Result<(), String> {
-    check(
-        context,
-        settings,
-        limits_of_size(settings.max_message_bytes),
-        batch,
-        validate,
-    )
-    .map(drop)
-    .map_err(|error| error.to_string())
+    let check = || {
+        if batch.is_empty() {
+            return Err(ProduceError::NoRecords);
+        }
+        let mut batch = validate(batch, &limits_of_size(settings.max_message_bytes))?;
+        apply_settings(context, settings, &mut batch, context.env.now_ms())
+    };
+    check().map_err(|error| error.to_string())
 }
 
-fn check(
+/// Checks the keys and the timestamps of a batch, or sets the latter. `now_ms` is from the wall clock.
+#[inline]
+fn apply_settings(
     context: &NodeContext,
     settings: &TopicSettings,
-    limits: BatchLimits,
-    records: Bytes,
-    validate: impl FnOnce(Bytes, &BatchLimits) -> Result<CheckedBatch, BatchError>,
-) -> Result<CheckedBatch, ProduceError> {
-    if records.is_empty() {
-        return Err(ProduceError::NoRecords);
-    }
-    let mut batch = validate(records, &limits)?;
+    batch: &mut CheckedBatch,
+    now_ms: i64,
+) -> Result<(), ProduceError> {
     if settings.cleanup.compacts() {
-        MissingKeys::check(&batch)?;
+        MissingKeys::check(batch)?;
     }
     if settings.timestamp_type == TimestampType::LogAppend {
         batch.set_log_append_time(context.time.now().stamp_ms);
-    } else {
-        if let Some(ahead_max_ms) = settings.timestamp_after_max_ms {
-            InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;
-        }
-        if let Some(behind_max_ms) = settings.timestamp_before_max_ms {
-            InvalidTimestamps::check_past(&batch, context, behind_max_ms)?;
-        }
+        return Ok(());
     }
-    Ok(batch)
+    // For most batches, comparing with the wall clock is sufficient.
+    if let Some(ahead_max_ms) = settings.timestamp_after_max_ms
+        && batch.max_timestamp() > now_ms
+    {
+        InvalidTimestamps::check_future(batch, context, ahead_max_ms)?;
+    }
+    if let Some(behind_max_ms) = settings.timestamp_before_max_ms {
+        InvalidTimestamps::check_past(batch, context, behind_max_ms)?;
+    }
+    Ok(())
 }

@@ -39,12 +39,12 @@ pub(super) async fn check(
     topic: &Arc<TopicImage>,
     batch: Bytes,
     limits: BatchLimits,
-    mut earlier: Option<&mut Handover>,
+    earlier: &mut Handover,
 ) -> Result<(), ProduceError> {
     let is_compressed = BatchHeader::parse(&batch)?.attributes.codec() != Ok(Compression::None);
     let mut has_caught_up = false;
     loop {
-        if let Some(earlier) = earlier.as_mut().filter(|_| is_compressed) {
+        if is_compressed {
             earlier.send(&node.router).await;
         }
         let found = if is_compressed {
@@ -58,9 +58,7 @@ pub(super) async fn check(
         if !found.has_unknown_id || has_caught_up {
             return Err(InvalidSchemaIds(found.rejected).into());
         }
-        if let Some(earlier) = earlier.as_mut() {
-            earlier.send(&node.router).await;
-        }
+        earlier.send(&node.router).await;
         // It may have been registered just now, at another node.
         catch_up(node, LEADER_WAIT_MAX).await?;
         has_caught_up = true;

@@ -56,10 +56,6 @@ impl InvalidTimestamps {
         context: &NodeContext,
         ahead_max_ms: i64,
     ) -> Result<(), Self> {
-        // Fast path: for most batches, comparing with the wall clock is sufficient.
-        if batch.max_timestamp() <= context.env.now_ms() {
-            return Ok(());
-        }
         Self::check_at(batch, context.time.now().latest_ms, ahead_max_ms)
     }
 

@@ -67,7 +67,7 @@ impl PartitionService<'_> {
         partition: i32,
         batch: Bytes,
         limits: BatchLimits,
-        mut earlier: Option<&mut Handover>,
+        earlier: &mut Handover,
     ) -> Result<Option<Box<BatchIds>>, ProduceError> {
         let node = self.context;
         let settings = topic.settings.queue;
@@ -88,9 +88,7 @@ impl PartitionService<'_> {
         let mut scan = if attributes.codec() == Ok(Compression::None) {
             scan.run(&batch, &limits)?
         } else {
-            if let Some(earlier) = &mut earlier {
-                earlier.send(&node.router).await;
-            }
+            earlier.send(&node.router).await;
             node.run_batch_job(move || scan.run(&batch, &limits))
                 .await??
         };

@@ -26,7 +26,7 @@ impl<'a> PartitionService<'a> {
         self,
         topic: &TopicImage,
         placement: &Placement,
-        mut earlier: Option<&mut Handover>,
+        earlier: &mut Handover,
     ) -> Result<(), ProduceError> {
         if !placement.has_keys() {
             return Ok(());
@@ -40,6 +40,9 @@ impl<'a> PartitionService<'a> {
             if topic.settings.queue.partitioning == Partitioning::Any {
                 return Ok(());
             }
+            if must_read_stored_jobs(topic) {
+                earlier.send(&node.router).await;
+            }
             let seen = &node.queues.seen_keys;
             let next = match learn_from_stored_jobs(node, topic, self.sender()).await {
                 Some(knowledge) => knowledge,
@@ -50,9 +53,7 @@ impl<'a> PartitionService<'a> {
             if Knowledge::of(&topic.topic.settings).as_ref() == Some(&next) {
                 return Ok(());
             }
-            if let Some(earlier) = &mut earlier {
-                earlier.send(&node.router).await;
-            }
+            earlier.send(&node.router).await;
             if !store(node, topic, &next).await {
                 break;
             }
@@ -86,12 +87,16 @@ pub async fn learn_partitioner(node: &NodeContext, queue: &TopicImage) {
 }
 
 /// An ordered queue may have jobs from before an upgrade or a restore, whose partitioner its next sender must not change.
+fn must_read_stored_jobs(topic: &TopicImage) -> bool {
+    topic.settings.queue.order == Order::Key && Knowledge::of(&topic.topic.settings).is_none()
+}
+
 async fn learn_from_stored_jobs(
     node: &NodeContext,
     topic: &TopicImage,
     sender: &str,
 ) -> Option<Knowledge> {
-    if topic.settings.queue.order != Order::Key || Knowledge::of(&topic.topic.settings).is_some() {
+    if !must_read_stored_jobs(topic) {
         return None;
     }
     let keys = recent_keys(node, &topic.topic.name).await;

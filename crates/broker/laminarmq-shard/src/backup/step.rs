@@ -120,16 +120,17 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     fn report_tiers(&mut self, groups: &BTreeSet<GroupId>) -> Vec<(GroupId, TierReport)> {
         let mut reports = Vec::new();
-        for (group, partition) in &mut self.partitions {
-            if groups.contains(group) || partition.replica().tier().is_some() {
-                reports.extend(partition.report_tier().map(|report| (*group, report)));
+        for partition in self.partitions.iter_mut() {
+            let group = partition.group;
+            if groups.contains(&group) || partition.replica().tier().is_some() {
+                reports.extend(partition.report_tier().map(|report| (group, report)));
             }
         }
         reports
     }
 
     fn terms_of_followers(&self) -> Vec<(GroupId, ReplicaId, Term)> {
-        let replicas = self.partitions.values().map(|it| it.replica());
+        let replicas = self.partitions.iter().map(|it| it.replica());
         let followers = replicas.filter(|it| !it.is_leader() && !it.is_in_doubt());
         followers
             .map(|it| (it.group(), it.id(), it.leader_epoch()))
@@ -138,12 +139,10 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     fn set_holds(&mut self, firsts: Option<&BTreeMap<GroupId, LogIndex>>) {
         self.has_holds = firsts.is_some();
-        for (group, partition) in &mut self.partitions {
-            let first = firsts.map(|all| all.get(group).copied().unwrap_or_default());
-            if partition.set_hold(first, &mut self.token) {
-                self.dirty.insert(*group);
-            }
-        }
+        self.partitions.mark_if(|partition| {
+            let first = firsts.map(|all| all.get(&partition.group).copied().unwrap_or_default());
+            partition.set_hold(first, &mut self.token)
+        });
     }
 
     fn begin_pause(
@@ -153,7 +152,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         out: &mut Vec<Output<O>>,
     ) {
         self.resume(out);
-        let replicas = self.partitions.values().map(|it| it.replica());
+        let replicas = self.partitions.iter().map(|it| it.replica());
         let leaders = replicas.filter(|it| it.is_leader());
         self.pause = Some(Pause {
             round,

@@ -51,6 +51,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    #[inline]
     pub(super) fn answer(&self, delayed: DelayedAppend<O>, out: &mut Outputs<O>) {
         out.push(Output::Appended {
             result: Ok(self.placed(delayed.base_offset, delayed.repeated, &delayed.duplicates)),
@@ -89,10 +90,8 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Acknowledges the delayed appends that enough replicas have persisted, and fails those whose outcome
     /// this replica can no longer determine.
+    #[inline(never)]
     pub(super) fn answer_delayed(&mut self, out: &mut Outputs<O>) {
-        if self.delayed.is_empty() {
-            return;
-        }
         let replica = &self.replica;
         let term = replica.is_leader().then(|| replica.leader_epoch());
         // After a leader change the log index may hold another entry, and only the leader knows which
@@ -116,6 +115,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// The number of in-sync replicas has decreased: fails pending appends that require more.
+    #[cold]
     pub(super) fn refuse_out_of_sync(&mut self, out: &mut Outputs<O>) {
         let in_sync = self.in_sync();
         for delayed in self.delayed.take(|delayed| delayed.min_in_sync > in_sync) {

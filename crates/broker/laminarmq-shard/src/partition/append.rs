@@ -4,7 +4,8 @@
 use super::{Partition, Waiting, next};
 use crate::delayed_appends::DelayedAppend;
 use crate::{Ack, Append, Output, ShardTypeConfig};
-use laminarmq_kafka::batch::ProducerStamp;
+use laminarmq_kafka::batch::{CheckedBatch, ProducerStamp};
+use laminarmq_replica::queues::{BatchIds, DuplicateIds};
 use laminarmq_replica::{Fatal, ProposeError, Proposed, Token};
 use laminarmq_types::ShardError;
 
@@ -18,39 +19,89 @@ const UNCOMMITTED_ENTRIES_MAX: u64 = 1 << 19;
 const UNCOMMITTED_BYTES_MAX: u64 = 1 << 30;
 
 impl<O: ShardTypeConfig> Partition<O> {
+    #[inline]
     pub(crate) fn append(
         &mut self,
         append: Append<O>,
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
-        if self.backlog.is_empty() {
-            if let Some(unsettled) = self.propose(append, token, out)? {
-                // The batch may be a duplicate of one that is still pending. It is recognised once that one
-                // is in the log.
-                self.settle(token, out)?;
-                let again = self.propose(unsettled, token, out)?;
-                assert!(again.is_none(), "all proposed entries are in the log");
-            }
-        } else {
+        if !self.backlog.is_empty() {
             self.backlog.push_back(append);
+        } else if let Some(unsettled) = self.propose(append, token, out) {
+            // The batch may be a duplicate of one that is still pending. It is recognised once that one
+            // is in the log.
+            self.settle(token, out)?;
+            let again = self.propose(*unsettled, token, out);
+            assert!(again.is_none(), "all proposed entries are in the log");
         }
         Ok(())
     }
 
     /// Proposes a batch, or queues it for later. Returns the batch if pending entries must be appended to
     /// the log first.
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub(super) fn propose(
         &mut self,
         append: Append<O>,
         token: &mut Token,
         out: &mut Outputs<O>,
-    ) -> Result<Option<Append<O>>, Fatal> {
+    ) -> Option<Box<Append<O>>> {
         if self.power_loss.awaits_groups(&self.replica) {
             self.backlog.push_front(append);
-            return Ok(None);
+            return None;
         }
+        if let Err(error) = self.admit(&append, out) {
+            let (reply, result) = (append.reply, Err(error));
+            out.push(Output::Appended { reply, result });
+            return None;
+        }
+        let segments = self.replica.log().segments();
+        if self
+            .observed
+            .is_due_to_roll(segments, append.roll_before_ms)
+        {
+            self.replica.roll_next();
+        }
+        let (this, stamp) = (next(token), append.batch.producer());
+        let mut duplicates = DuplicateIds::default();
+        let checked = match &append.ids {
+            None => self.replica.check_batch(&append.batch),
+            Some(ids) => self.propose_jobs(&append.batch, ids, this, &mut duplicates),
+        };
+        let proposed = match checked {
+            Err(ProposeError::Full { .. }) => {
+                self.backlog.push_front(append);
+                return None;
+            }
+            Err(ProposeError::Unsettled) => return Some(Box::new(append)),
+            Err(error) => Err(error),
+            Ok(Some(proposed)) => Ok(proposed),
+            Ok(None) => (self.replica.enqueue_batch(append.batch, this)).map(|()| Proposed::Queued),
+        };
+        let (ack, reply) = (append.ack, append.reply);
+        match proposed {
+            Ok(Proposed::Queued) => {
+                if let Some(stamp) = stamp {
+                    self.took_batch_of(stamp.id);
+                }
+                let waiting = Waiting::Append {
+                    ack,
+                    reply,
+                    duplicates,
+                };
+                self.waiting.insert(this, waiting);
+            }
+            Ok(original) => self.answer_duplicate(original, ack, reply, duplicates, out),
+            Err(error) => {
+                let result = Err(self.error_for_producer(error, stamp));
+                out.push(Output::Appended { reply, result });
+            }
+        }
+        None
+    }
+
+    /// The checks of the partition, which precede those of its replica. They take the disk space of the batch.
+    fn admit(&mut self, append: &Append<O>, out: &mut Outputs<O>) -> Result<(), ShardError> {
         let stamp = append.batch.producer();
         let checked = self
             .check_not_mirror()
@@ -58,7 +109,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             .and_then(|()| self.check_replacement(&append.batch, out))
             .and_then(|()| self.check_producer_memory(stamp))
             .and_then(|()| self.check_room(&append.batch));
-        let refused = match checked {
+        match checked {
             Ok(()) if stamp.is_some_and(|stamp| self.comes_too_early(stamp)) => {
                 Err(ShardError::NotLeader)
             }
@@ -67,111 +118,90 @@ impl<O: ShardTypeConfig> Partition<O> {
                 ShardError::QueueFull { .. } | ShardError::Mirror | ShardError::Unsuitable(_),
             ) => lasting,
             may => may.inspect_err(|_| self.comes_again(stamp)),
+        }
+    }
+
+    /// Unlike [`Replica::check_batch`](laminarmq_replica::Replica::check_batch), it also proposes a batch that is new.
+    #[inline(never)]
+    fn propose_jobs(
+        &mut self,
+        batch: &CheckedBatch,
+        ids: &BatchIds,
+        token: Token,
+        duplicates: &mut DuplicateIds,
+    ) -> Result<Option<Proposed>, ProposeError> {
+        let budget = &self.queue_resources.budget;
+        let ids_max = budget.ids_max(self.replica.job_ids().count());
+        let proposed;
+        (proposed, *duplicates) =
+            (self.replica).propose_jobs(batch.clone(), ids, ids_max, token)?;
+        Ok(Some(proposed))
+    }
+
+    fn took_batch_of(&mut self, producer: i64) {
+        self.finish_replaced_job(producer);
+        if !self.sequence_gaps.is_empty() {
+            self.sequence_gaps.taken(producer);
+        }
+    }
+
+    #[cold]
+    fn answer_duplicate(
+        &mut self,
+        original: Proposed,
+        ack: Ack,
+        reply: O::AppendReply,
+        duplicates: DuplicateIds,
+        out: &mut Outputs<O>,
+    ) {
+        let Proposed::Duplicate {
+            index,
+            base_offset,
+            timestamp,
+        } = original
+        else {
+            unreachable!("the batch was not queued");
         };
-        if let Err(error) = refused {
-            out.push(Output::Appended {
-                reply: append.reply,
-                result: Err(error),
-            });
-            return Ok(None);
-        }
-        if self
-            .observed
-            .is_due_to_roll(self.replica.log().segments(), append.roll_before_ms)
-        {
-            self.replica.roll_next();
-        }
-        let this = next(token);
-        // The batch is reference-counted, so this clone is cheap.
-        let batch = append.batch.clone();
-        let proposed = match &append.ids {
-            None => {
-                let proposed = self.replica.propose_batch(batch, this);
-                proposed.map(|proposed| (proposed, Box::default()))
+        let min_in_sync = match ack {
+            Ack::None => {
+                let result = Ok(self.placed(base_offset, Some(timestamp), &duplicates));
+                return out.push(Output::Appended { reply, result });
             }
-            Some(ids) => {
-                let ids_max = self
-                    .queue_resources
-                    .budget
-                    .ids_max(self.replica.job_ids().count());
-                self.replica.propose_jobs(batch, ids, ids_max, this)
-            }
+            Ack::Quorum { min_in_sync } => min_in_sync,
         };
-        match proposed {
-            Ok((Proposed::Queued, duplicates)) => {
-                let Append { ack, reply, .. } = append;
-                if let Some(stamp) = stamp {
-                    self.finish_replaced_job(stamp.id);
-                }
-                if let Some(stamp) = stamp.filter(|_| !self.sequence_gaps.is_empty()) {
-                    self.sequence_gaps.taken(stamp.id);
-                }
-                self.waiting.insert(
-                    this,
-                    Waiting::Append {
-                        ack,
-                        reply,
-                        duplicates,
-                    },
-                );
-            }
-            Ok((
-                Proposed::Duplicate {
-                    index,
-                    base_offset,
-                    timestamp,
-                },
-                duplicates,
-            )) => {
-                let min_in_sync = match append.ack {
-                    Ack::None => {
-                        let appended = self.placed(base_offset, Some(timestamp), &duplicates);
-                        out.push(Output::Appended {
-                            reply: append.reply,
-                            result: Ok(appended),
-                        });
-                        return Ok(None);
-                    }
-                    Ack::Quorum { min_in_sync } => min_in_sync,
-                };
-                self.delay(
-                    DelayedAppend {
-                        index,
-                        term: self.replica.leader_epoch(),
-                        min_in_sync,
-                        base_offset,
-                        repeated: Some(timestamp),
-                        duplicates,
-                        reply: append.reply,
-                    },
-                    out,
-                );
-            }
-            Err(ProposeError::Full { .. }) => self.backlog.push_front(append),
-            Err(ProposeError::Unsettled) => return Ok(Some(append)),
-            Err(error) => {
-                if matches!(error, ProposeError::NoRoom) {
-                    self.comes_again(stamp);
-                }
-                let error = match error {
-                    ProposeError::SequenceGap { expected, .. }
-                        if stamp.is_some_and(|stamp| self.is_ahead(stamp, expected)) =>
-                    {
-                        ShardError::NotLeader
-                    }
-                    ProposeError::NotLeader { .. } | ProposeError::HandingOver => {
-                        self.comes_again(stamp);
-                        ShardError::NotLeader
-                    }
-                    error => error.into(),
-                };
-                out.push(Output::Appended {
-                    reply: append.reply,
-                    result: Err(error),
-                });
-            }
+        let delayed = DelayedAppend {
+            index,
+            term: self.replica.leader_epoch(),
+            min_in_sync,
+            base_offset,
+            repeated: Some(timestamp),
+            duplicates,
+            reply,
+        };
+        self.delay(delayed, out);
+    }
+
+    #[cold]
+    fn error_for_producer(
+        &mut self,
+        error: ProposeError,
+        stamp: Option<ProducerStamp>,
+    ) -> ShardError {
+        if matches!(error, ProposeError::NoRoom) {
+            self.comes_again(stamp);
         }
-        Ok(None)
+        match error {
+            ProposeError::SequenceGap { expected, .. }
+                if stamp.is_some_and(|stamp| self.is_ahead(stamp, expected)) =>
+            {
+                ShardError::NotLeader
+            }
+            ProposeError::NotLeader { .. } | ProposeError::HandingOver => {
+                self.comes_again(stamp);
+                ShardError::NotLeader
+            }
+            error => error.into(),
+        }
     }
 
     /// Handles a tick. If the backlog waits for other nodes, and other clients need its memory, it may go into the log although too

@@ -54,8 +54,11 @@ impl<O: ShardTypeConfig> Partition<O> {
             .touch(self.group, &mut self.caching.index, counted);
     }
 
-    /// Frees at least this many bytes of the tail cache, or all.
+    /// Frees at least this many bytes of the tail cache, or all, if the partition is the least recently used one.
     pub(crate) fn evict_batches(&mut self, bytes: u64, caches: &mut Caches) {
+        if (caches.tails).spare_if_used(self.group, &mut self.caching.tail) {
+            return;
+        }
         let kept = self.replica.tail_cache_bytes().saturating_sub(bytes);
         self.replica.shrink_tail_cache(kept);
         caches
@@ -65,6 +68,9 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Entries that a full disk does not take count again from the next use on.
     pub(crate) fn evict_index_entries(&mut self, caches: &mut Caches) {
+        if (caches.indexes).spare_if_used(self.group, &mut self.caching.index) {
+            return;
+        }
         self.replica.shrink_index_cache();
         caches.indexes.shrink(&mut self.caching.index, 0);
     }

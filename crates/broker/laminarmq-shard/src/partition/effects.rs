@@ -7,21 +7,24 @@ use crate::envelope::{Envelope, Lane};
 use crate::{Ack, Appended, Output, ShardTypeConfig};
 use laminarmq_replica::queues::IdHash;
 use laminarmq_replica::{
-    DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Reach, Token,
+    DropReason, Effects, Fatal, LogIndex, Offset, PeerBody, PeerMessage, Reach, ReplicaId, Token,
 };
 use laminarmq_types::ShardError;
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Runs the replica until it has nothing left to do, and converts its effects to outputs.
     pub(crate) fn settle(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<(), Fatal> {
-        self.settle_within(Reach::Disk, token, out).map(drop)
+        let effects = &mut Effects::default();
+        self.settle_within(Reach::Disk, token, effects, out)
+            .map(drop)
     }
 
-    /// As [`Self::settle`]. Returns false if it has stopped before work that is out of reach.
+    /// As [`Self::settle`]. Returns false if it has stopped before work that is out of reach. `effects` only lends its memory.
     pub(crate) fn settle_within(
         &mut self,
         reach: Reach,
         token: &mut Token,
+        effects: &mut Effects<O::Env>,
         out: &mut Outputs<O>,
     ) -> Result<bool, Fatal> {
         if !self.runs_within(reach) {
@@ -30,7 +33,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         if reach == Reach::Disk {
             self.spare_reserve()?;
         }
-        if !self.run(reach, token, out)? {
+        if !self.run(reach, token, effects, out)? {
             return Ok(false);
         }
         self.conclude(out);
@@ -41,6 +44,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         &mut self,
         reach: Reach,
         token: &mut Token,
+        effects: &mut Effects<O::Env>,
         out: &mut Outputs<O>,
     ) -> Result<bool, Fatal> {
         // First, so that outcomes share a write with the batches of this step.
@@ -49,7 +53,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             if has_proposed && !self.runs_within(reach) {
                 return Ok(false);
             }
-            let effects = self.replica.advance_within(reach)?;
+            self.replica.advance_within(reach, effects)?;
             let more = effects.more;
             self.must_reopen = effects.must_reopen;
             if effects.doubt_resolved {
@@ -63,11 +67,13 @@ impl<O: ShardTypeConfig> Partition<O> {
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();
             self.act_on(effects, out);
-            self.answer_delayed(out);
+            if !self.delayed.is_empty() {
+                self.answer_delayed(out);
+            }
             if !self.runs_within(reach) {
                 return Ok(false);
             }
-            if got_on && self.retry_backlog(token, out)? {
+            if got_on && !self.backlog.is_empty() && self.retry_backlog(token, out) {
                 continue;
             }
             has_proposed = !more && self.run_share_groups(out);
@@ -81,12 +87,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         if std::mem::take(&mut self.isr_shrank) {
             self.refuse_out_of_sync(out);
         }
-        let group = self.group;
-        out.extend(
-            self.replica
-                .take_removal()
-                .map(|job| Output::RemoveSegments { group, job }),
-        );
+        if let Some(job) = self.replica.take_removal() {
+            let group = self.group;
+            out.push(Output::RemoveSegments { group, job });
+        }
         self.charge_producers();
         let producer_bytes = self.replica.producer_checkpoint_bytes();
         self.space_charge.settle(producer_bytes);
@@ -95,36 +99,27 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Proposes queued appends again. Returns whether any was proposed.
-    fn retry_backlog(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<bool, Fatal> {
+    #[inline(never)]
+    fn retry_backlog(&mut self, token: &mut Token, out: &mut Outputs<O>) -> bool {
         let before = self.backlog.len();
         while let Some(append) = self.backlog.pop_front() {
             let left = self.backlog.len();
-            if let Some(unsettled) = self.propose(append, token, out)? {
-                self.backlog.push_front(unsettled);
+            if let Some(unsettled) = self.propose(append, token, out) {
+                self.backlog.push_front(*unsettled);
             }
             if self.backlog.len() > left {
                 break;
             }
         }
-        Ok(self.backlog.len() < before)
+        self.backlog.len() < before
     }
 
-    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) {
-        let group = self.group;
-        let from = self.replica.id();
-        let sent = effects.messages.into_iter();
-        let replica = &self.replica;
-        out.extend(sent.map(|(to, message)| {
-            let lane = lane(&message, replica.is_behind(to));
-            Output::Send(Envelope {
-                group,
-                from,
-                to,
-                lane,
-                message,
-            })
-        }));
-        if let Some(job) = effects.persist {
+    /// Empties the lists of the effects.
+    fn act_on(&mut self, effects: &mut Effects<O::Env>, out: &mut Outputs<O>) {
+        if !effects.messages.is_empty() {
+            self.send(&mut effects.messages, out);
+        }
+        if let Some(job) = effects.persist.take() {
             assert!(!self.persisting, "one job per partition");
             self.persisting = true;
             let durable = self.replica.log().durable_index();
@@ -136,44 +131,66 @@ impl<O: ShardTypeConfig> Partition<O> {
                 entries,
             });
         }
-        out.extend(
-            effects
-                .jobs
-                .into_iter()
-                .map(|job| Output::Job { group, job }),
-        );
+        if !effects.jobs.is_empty() || !effects.commands.is_empty() || effects.reset.is_some() {
+            self.pass_on(effects, out);
+        }
+        for appended in &effects.appended {
+            self.appended(appended.token, appended.base_offset, out);
+        }
+        effects.appended.clear();
+        for committed in &effects.committed {
+            self.committed(committed.token, committed.index, committed.base_offset, out);
+        }
+        effects.committed.clear();
+        if !effects.dropped.is_empty() {
+            self.refuse_dropped(std::mem::take(&mut effects.dropped), out);
+        }
+    }
+
+    #[inline(never)]
+    fn send(&self, messages: &mut Vec<(ReplicaId, PeerMessage)>, out: &mut Outputs<O>) {
+        out.extend(messages.drain(..).map(|(to, message)| {
+            Output::Send(Envelope {
+                group: self.group,
+                from: self.replica.id(),
+                to,
+                lane: lane(&message, self.replica.is_behind(to)),
+                message,
+            })
+        }));
+    }
+
+    /// Passes on the work for other threads and for the state machine.
+    #[inline(never)]
+    fn pass_on(&self, effects: &mut Effects<O::Env>, out: &mut Outputs<O>) {
+        let group = self.group;
+        out.extend(effects.jobs.drain(..).map(|job| Output::Job { group, job }));
         if effects.reset.is_some() && self.replica.has_state_machine() {
             out.push(Output::Reset { group });
         }
-        out.extend(
-            effects
-                .commands
-                .into_iter()
-                .map(|(index, command)| Output::Command {
-                    group,
-                    index,
-                    command,
-                }),
-        );
-        for appended in effects.appended {
-            self.appended(appended.token, appended.base_offset, out);
-        }
-        for committed in effects.committed {
-            self.committed(committed.token, committed.index, committed.base_offset, out);
-        }
-        for (token, reason) in effects.dropped {
+        let commands = effects.commands.drain(..);
+        out.extend(commands.map(|(index, command)| Output::Command {
+            group,
+            index,
+            command,
+        }));
+    }
+
+    #[cold]
+    fn refuse_dropped(&mut self, dropped: Vec<(Token, DropReason)>, out: &mut Outputs<O>) {
+        for (token, reason) in dropped {
             let error = match reason {
                 DropReason::NeverAppended => ShardError::NotLeader,
                 DropReason::Overwritten => ShardError::Unconfirmed,
             };
-            if let Some(waiting) = self.waiting.remove(&token) {
+            if let Some(waiting) = self.waiting.remove(token) {
                 waiting.refuse(error, out);
             }
         }
     }
 
     fn appended(&mut self, token: Token, base_offset: Offset, out: &mut Outputs<O>) {
-        let Some(waiting) = self.waiting.get_mut(&token) else {
+        let Some(waiting) = self.waiting.get_mut(token) else {
             return;
         };
         if let Waiting::Append { reply, .. } = waiting {
@@ -196,7 +213,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         base_offset: Offset,
         out: &mut Outputs<O>,
     ) {
-        match self.waiting.remove(&token) {
+        match self.waiting.remove(token) {
             Some(Waiting::Append {
                 ack,
                 reply,
@@ -231,6 +248,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// The originals of duplicates are looked up only now, because they may have been proposed just before the batch, or within it.
+    #[inline]
     pub(crate) fn placed(
         &self,
         base_offset: Offset,
@@ -247,7 +265,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             base_offset,
             start_offset: self.replica.start_offset(),
             repeated,
-            duplicates: duplicates.iter().map(with_original).collect(),
+            duplicates: match duplicates {
+                [] => Box::default(),
+                _ => duplicates.iter().map(with_original).collect(),
+            },
         }
     }
 }

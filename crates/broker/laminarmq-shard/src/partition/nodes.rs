@@ -87,8 +87,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         let replica = &self.replica;
         let all_told =
             self.in_sync.len() == replica.members().voters.len() + self.non_voting().count();
-        if !replica.is_leader() || replica.is_quiesced() && all_told {
-            // In a quiesced group all replicas are in sync.
+        if !replica.is_leader() || (replica.is_quiesced() || replica.is_only_member()) && all_told {
+            // In such a group all replicas are in sync.
             return has_work;
         }
         let before = self.in_sync();

@@ -59,8 +59,9 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Preallocated blocks would use up the reserve, which is for outcomes, offsets and deletions.
     pub(super) fn spare_reserve(&mut self) -> Result<(), Fatal> {
-        self.replica.set_write_ahead(!self.space.is_nearly_full());
-        if self.can_free_space() {
+        let is_nearly_full = self.space.is_nearly_full();
+        self.replica.set_write_ahead(!is_nearly_full);
+        if is_nearly_full {
             self.replica.release_spare_blocks()?;
         }
         Ok(())

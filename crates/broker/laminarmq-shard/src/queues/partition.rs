@@ -47,10 +47,14 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Lets the dispatchers act on the state of the replica. Returns whether they have proposed entries.
+    #[inline(always)]
     pub(crate) fn run_share_groups(&mut self, out: &mut Outputs<O>) -> bool {
-        if self.share_groups.is_none() && self.replica.ledgers().is_empty() {
-            return false;
-        }
+        let has_groups = self.share_groups.is_some() || !self.replica.ledgers().is_empty();
+        has_groups && self.run_present_share_groups(out)
+    }
+
+    #[inline(never)]
+    fn run_present_share_groups(&mut self, out: &mut Outputs<O>) -> bool {
         if self.replica.is_leader() && self.check_tier_is_known().is_err() {
             // The dispatchers would take the records before the local start for deleted, and skip them.
             return self.with_share_groups(out, |_, _, _| false);

@@ -22,6 +22,7 @@ impl SpaceCharge {
     }
 
     /// Charges for an admitted batch of `bytes`, which adds at most `producer_growth` bytes to each checkpoint.
+    #[inline]
     pub(crate) fn add_batch(&mut self, bytes: u64, producer_growth: u64) {
         self.space.begin_write(bytes);
         self.pending_bytes += bytes;
@@ -29,6 +30,7 @@ impl SpaceCharge {
     }
 
     /// Records that the replica has written what it could, and that its producers now take `producer_bytes` in a checkpoint.
+    #[inline]
     pub(crate) fn settle(&mut self, producer_bytes: u64) {
         if self.pending_bytes > 0 {
             self.space
@@ -37,6 +39,7 @@ impl SpaceCharge {
         self.set_producer_bytes(producer_bytes);
     }
 
+    #[inline]
     fn set_producer_bytes(&mut self, bytes: u64) {
         if bytes != self.producer_bytes {
             self.space.charge_producers(self.producer_bytes, bytes);

@@ -229,7 +229,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             .replica
             .propose_eviction(first, self.secured_end(), this)
         {
-            Ok(TrimProposed::Queued) => drop(self.waiting.insert(this, Waiting::Answered)),
+            Ok(TrimProposed::Queued) => self.waiting.insert(this, Waiting::Answered),
             Ok(TrimProposed::Already) => {}
             // The next check tries again.
             Err(_) => drop(self.replica.abandon_unwritten_data()),

@@ -4,15 +4,16 @@ use bytes::Bytes;
 use raft::CAMPAIGN_TRANSFER;
 use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
-    EntryType, HardState, Message, MessageType, Snapshot,
+    EntryType, Message, MessageType, Snapshot,
 };
 
-use crate::consensus::{CommittedEntry, NewEntry, VoteState, is_membership, stored_descriptor};
+use crate::consensus::{CommittedEntry, NewEntry, VoteState, is_membership};
 use crate::{
     AppendResult, EntryKind, Fatal, LogIndex, LogPoint, MemberStep, Membership, MembershipChange,
     PeerBody, PeerEntry, PeerMessage, ReplicaId, Term, VoteReply,
 };
 
+#[inline]
 pub(super) fn term(term: u64) -> Term {
     let term = u32::try_from(term)
         .ok()
@@ -21,17 +22,20 @@ pub(super) fn term(term: u64) -> Term {
     term.expect("terms from peers and files are checked, and nobody campaigns past Term::MAX")
 }
 
-/// The descriptor of a payload: its kind and its number in the payload queue.
-pub(super) fn descriptor(kind: EntryKind, number: u64) -> Bytes {
-    let mut bytes = [kind.as_u8(); 9];
-    bytes[1..].copy_from_slice(&number.to_le_bytes());
-    Bytes::copy_from_slice(&bytes)
-}
-
-/// The number in a descriptor; `None` for the crate's own empty entry and for stored entries.
-fn queue_number(descriptor: &[u8]) -> Option<u64> {
-    let (_, number) = descriptor.split_first()?;
-    Some(u64::from_le_bytes(number.try_into().ok()?))
+/// The data of an entry in the raft crate: only its kind.
+#[inline]
+pub(super) fn descriptor(kind: EntryKind) -> Bytes {
+    /// Each number at its own position, so that a descriptor needs no allocation.
+    static KINDS: [u8; 256] = {
+        let mut all = [0; 256];
+        let mut number = u8::MAX;
+        while number > 0 {
+            all[number as usize] = number;
+            number -= 1;
+        }
+        all
+    };
+    Bytes::from_static(std::slice::from_ref(&KINDS[usize::from(kind.as_u8())]))
 }
 
 /// The kind in a descriptor. An empty one belongs to the crate's own no-op.
@@ -44,6 +48,7 @@ fn entry_kind(descriptor: &[u8]) -> EntryKind {
 
 /// The descriptor of an entry. In a proposed membership change, `data` belongs to the crate, and
 /// the descriptor is in `context`.
+#[inline]
 fn descriptor_of(entry: &Entry) -> &[u8] {
     if entry.context.is_empty() {
         &entry.data
@@ -52,11 +57,14 @@ fn descriptor_of(entry: &Entry) -> &[u8] {
     }
 }
 
+#[inline]
 pub(super) fn new_entry(entry: &Entry) -> NewEntry {
     NewEntry {
-        index: LogIndex(entry.index),
-        term: term(entry.term),
-        queued: queue_number(descriptor_of(entry)),
+        at: LogPoint {
+            index: LogIndex(entry.index),
+            term: term(entry.term),
+        },
+        is_queued: !descriptor_of(entry).is_empty(),
     }
 }
 
@@ -82,17 +90,18 @@ pub(super) fn stored(index: u64, term: Term, kind: EntryKind) -> Entry {
         EntryKind::Noop => {}
         EntryKind::Membership => {
             entry.set_entry_type(EntryType::EntryConfChangeV2);
-            entry.data = stored_descriptor(kind);
+            entry.data = descriptor(kind);
         }
-        _ => entry.data = stored_descriptor(kind),
+        _ => entry.data = descriptor(kind),
     }
     entry
 }
 
-pub(super) fn vote_state(hard: &HardState) -> VoteState {
+#[inline]
+pub(super) fn vote_state(of_term: u64, vote: u64) -> VoteState {
     VoteState {
-        term: term(hard.term),
-        vote: Some(ReplicaId(hard.vote)).filter(|id| id.get() != 0),
+        term: term(of_term),
+        vote: Some(ReplicaId(vote)).filter(|id| id.get() != 0),
     }
 }
 
@@ -223,12 +232,7 @@ pub(super) fn outgoing(
 
 /// Converts a validated incoming message.
 #[expect(clippy::too_many_lines, reason = "older than the limit")]
-pub(super) fn incoming(
-    from: ReplicaId,
-    to: ReplicaId,
-    message: &PeerMessage,
-    mut number_of: impl FnMut(LogIndex) -> Option<u64>,
-) -> Message {
+pub(super) fn incoming(from: ReplicaId, to: ReplicaId, message: &PeerMessage) -> Message {
     let mut out = Message {
         from: from.get(),
         to: to.get(),
@@ -278,9 +282,9 @@ pub(super) fn incoming(
             out.commit = commit.get();
             let entry = |entry: &PeerEntry| {
                 let mut of = stored(entry.index.get(), entry.term, entry.kind);
-                // A no-op from another replica has a descriptor too, since it carries flags.
-                if let Some(number) = number_of(entry.index) {
-                    of.data = descriptor(entry.kind, number);
+                if entry.kind == EntryKind::Noop {
+                    // A no-op from another replica has a descriptor too, since it carries flags.
+                    of.data = descriptor(entry.kind);
                 }
                 of
             };

@@ -1,9 +1,8 @@
 //! The Raft module: the only part of this crate that uses the `raft` crate.
 //!
-//! [`Consensus`] has this crate's types in its interface. It returns its output as [`RaftReady`]s, one for each `Ready`
-//! of the raft crate. Rules:
+//! [`Consensus`] has this crate's types in its interface. It returns its output as [`RaftReady`]s. Rules:
 //!
-//! - The data of an entry is a small descriptor (kind, number in the payload queue), never the batch. It is never
+//! - The data of an entry is a descriptor with its kind, never the batch. It is never
 //!   empty, since an empty entry is the leader's no-op.
 //! - The limits of the raft crate count only descriptors, so they are not used: each of its appends carries one entry
 //!   (`max_size_per_msg` 0). [`flow_control`] and the replica limit the bytes, and [`outbox`] joins small appends.
@@ -26,9 +25,8 @@ mod ready;
 mod store;
 mod withdrawal;
 
-use bytes::Bytes;
 use laminarmq::{Log, LogEnv};
-use raft::eraftpb::{Entry, EntryType, Message, MessageType};
+use raft::eraftpb::{Entry, EntryType};
 use raft::{Config, ProgressState, RawNode, StateRole};
 use slog::Logger;
 
@@ -40,14 +38,12 @@ use crate::{
 
 use failover::Silences;
 use flow_control::FlowControl;
+use ready::Returned;
 use store::Store;
 use withdrawal::Withdrawal;
 
 pub(crate) use ready::{CommittedEntry, NewEntry, RaftReady};
 pub(crate) use store::Saved;
-
-/// Size in bytes of the descriptors of committed entries in one `Ready`; about a thousand entries.
-const COMMITTED_BYTES_PER_READY: u64 = 32 << 10;
 
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +67,7 @@ pub(crate) struct VoteState {
 
 pub(crate) struct Consensus<E: LogEnv> {
     raw: RawNode<Store<E>>,
+    returned: Returned,
     id: ReplicaId,
     random: Box<dyn RandomSource + Send>,
     election_ticks: u32,
@@ -109,7 +106,6 @@ impl<E: LogEnv> Consensus<E> {
             max_inflight_msgs: INFLIGHT_APPENDS_MAX,
             check_quorum: true,
             pre_vote: true,
-            max_committed_size_per_ready: COMMITTED_BYTES_PER_READY,
             ..Config::default()
         };
         let vote_state = saved.vote_state;
@@ -121,6 +117,7 @@ impl<E: LogEnv> Consensus<E> {
         let raw = RawNode::new(&raft, store, &logger).map_err(|error| error.to_string())?;
         let mut consensus = Self {
             drawn_for: (raw.raft.term, raw.raft.state),
+            returned: Returned::nothing(&raw.raft),
             raw,
             id: config.replica,
             random,
@@ -308,36 +305,29 @@ impl<E: LogEnv> Consensus<E> {
         }
     }
 
-    /// Proposes the payload with this number in the queue.
-    pub(crate) fn propose(
-        &mut self,
-        kind: EntryKind,
-        number: u64,
-    ) -> Result<LogIndex, ProposeError> {
-        let entry = Entry {
-            data: convert::descriptor(kind, number),
-            ..Entry::default()
-        };
-        let mut message = Message {
-            from: self.id.get(),
-            ..Message::default()
-        };
-        message.set_msg_type(MessageType::MsgPropose);
-        message.set_entries(vec![entry].into());
-        // A follower's crate would forward the proposal, but only the descriptor without the batch.
+    /// Proposes an entry, whose payload the caller then queues. It does what the crate does for a `MsgPropose`, without the cost of
+    /// building one.
+    pub(crate) fn propose(&mut self, kind: EntryKind) -> Result<LogIndex, ProposeError> {
         self.must_lead()?;
-        self.raw
-            .step(message)
-            .map_err(|_| ProposeError::HandingOver)?;
-        self.after_call();
-        Ok(self.last_index())
+        let mut entries = [Entry {
+            data: convert::descriptor(kind),
+            ..Entry::default()
+        }];
+        // The crate also rejects the proposals of a leader that was removed, but `apply_membership` lets that one step down.
+        if !self.is_steady() || !self.raw.raft.append_entry(&mut entries) {
+            return Err(ProposeError::HandingOver);
+        }
+        if !self.leads_alone() {
+            self.raw.raft.bcast_append();
+            self.after_call();
+        }
+        Ok(LogIndex(entries[0].index))
     }
 
-    /// Proposes a membership change, with this number in the payload queue.
+    /// Proposes a membership change, whose payload the caller then queues.
     pub(crate) fn propose_membership(
         &mut self,
         change: &MembershipChange,
-        number: u64,
     ) -> Result<LogIndex, ProposeError> {
         self.must_lead()?;
         if self.raw.raft.has_pending_conf() {
@@ -359,7 +349,7 @@ impl<E: LogEnv> Consensus<E> {
             };
             return Err(ProposeError::Membership(what.to_owned()));
         }
-        let descriptor = convert::descriptor(EntryKind::Membership, number).to_vec();
+        let descriptor = convert::descriptor(EntryKind::Membership).to_vec();
         self.raw
             .propose_conf_change(descriptor, convert::change(change))
             .map_err(|_| ProposeError::HandingOver)?;
@@ -377,19 +367,13 @@ impl<E: LogEnv> Consensus<E> {
         }
     }
 
-    /// Processes a validated message. `numbers` returns the number of an entry in the payload
-    /// queue, or `None` if the log already has the entry.
-    pub(crate) fn step(
-        &mut self,
-        from: ReplicaId,
-        message: &PeerMessage,
-        numbers: impl FnMut(LogIndex) -> Option<u64>,
-    ) -> Result<(), PeerError> {
+    /// Processes a validated message. The caller then queues the payloads of the entries that were new and accepted.
+    pub(crate) fn step(&mut self, from: ReplicaId, message: &PeerMessage) -> Result<(), PeerError> {
         if self.undoes_withdrawal(message) {
             return Ok(());
         }
         self.observe(from, message);
-        let message = convert::incoming(from, self.id, message, numbers);
+        let message = convert::incoming(from, self.id, message);
         let result = self.raw.step(message);
         self.after_call();
         result.map_err(|_| PeerError::NotMember(from))
@@ -433,6 +417,9 @@ impl<E: LogEnv> Consensus<E> {
     /// The first entry that a follower lacks; known only to the leader.
     pub(crate) fn first_unreplicated(&self) -> Option<LogIndex> {
         let raft = &self.raw.raft;
+        if self.leads_alone() {
+            return None;
+        }
         let followers = raft.prs().iter().filter(|(id, _)| **id != raft.id);
         followers.map(|(_, it)| LogIndex(it.matched + 1)).min()
     }
@@ -507,22 +494,6 @@ fn usize_of(ticks: u32) -> usize {
 /// Whether the raft crate treats this entry as a membership change.
 fn is_membership(entry: &Entry) -> bool {
     entry.entry_type != EntryType::EntryNormal
-}
-
-/// The descriptor of an entry that is already in the log; it contains only the kind.
-fn stored_descriptor(kind: EntryKind) -> Bytes {
-    /// Each number at its own position, so that a descriptor needs no allocation.
-    const KINDS: [u8; 256] = {
-        let mut all = [0; 256];
-        let mut number = u8::MAX;
-        while number > 0 {
-            all[number as usize] = number;
-            number -= 1;
-        }
-        all
-    };
-    let at = usize::from(kind.as_u8());
-    Bytes::from_static(&KINDS).slice(at..=at)
 }
 
 #[cfg(test)]

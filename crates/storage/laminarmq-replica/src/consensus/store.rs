@@ -57,8 +57,6 @@ pub(crate) struct Store<E: LogEnv> {
     stopped: RefCell<Vec<GetEntriesContext>>,
     pub(crate) read_ahead: ReadAhead,
     pub(crate) losses: Losses,
-    /// See [`Consensus::applied_ahead`](super::Consensus::applied_ahead).
-    pub(super) applied_ahead: LogIndex,
     /// The base indexes of segments in which a read has found corruption that is not among `losses`.
     pub(crate) suspects: RefCell<BTreeSet<u64>>,
 }
@@ -74,7 +72,6 @@ impl<E: LogEnv> Store<E> {
         Self {
             read_ahead: ReadAhead::from(log.end_index()),
             losses: saved.losses,
-            applied_ahead: LogIndex(0),
             suspects: RefCell::default(),
             removal: log.pending_removal(),
             log,
@@ -240,10 +237,13 @@ impl<E: LogEnv> Store<E> {
         self.error.get_mut().take().map_or(Ok(()), Err)
     }
 
-    /// Starts a round with this byte budget. Returns the appends that were stopped in the last
-    /// round.
-    pub(super) fn take_stopped(&self, budget: u64) -> Vec<GetEntriesContext> {
+    /// Starts a round with this byte budget. Returns whether appends were stopped in the last one, or have waited for a read.
+    pub(super) fn begin_round(&self, budget: u64) -> bool {
         self.send_budget.set(budget);
+        !self.stopped.borrow().is_empty() || !self.read_ahead.is_idle()
+    }
+
+    pub(super) fn take_stopped(&self) -> Vec<GetEntriesContext> {
         self.stopped.take()
     }
 
@@ -316,14 +316,8 @@ impl<E: LogEnv> Storage for Store<E> {
         let mut entries = Vec::new();
         let mut indexes = low..high;
         while let Some(index) = indexes.next().filter(|_| (entries.len() as u64) < count) {
-            let is_applied = !sending && index <= self.applied_ahead.get();
-            let skipped_end = if is_applied {
-                Some(self.applied_ahead.get() + 1)
-            } else {
-                self.losses.run_at(index).map(|lost| lost.records.end)
-            };
-            if let Some(end) = skipped_end {
-                indexes.start = end.min(high);
+            if let Some(lost) = self.losses.run_at(index) {
+                indexes.start = lost.records.end.min(high);
                 let last = indexes.start - 1;
                 let term = self.terms.get(LogIndex(last)).unwrap_or_default();
                 entries.push(convert::stored(last, term, EntryKind::Noop));
@@ -360,15 +354,11 @@ impl<E: LogEnv> Storage for Store<E> {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        let error = if index < self.start.index.get() {
-            StorageError::Compacted
-        } else {
-            StorageError::Unavailable
-        };
-        self.terms
-            .get(LogIndex(index))
-            .map(|term| term.get().into())
-            .ok_or(error.into())
+        match self.terms.get(LogIndex(index)) {
+            Some(term) => Ok(term.get().into()),
+            None if index < self.start.index.get() => Err(StorageError::Compacted.into()),
+            None => Err(StorageError::Unavailable.into()),
+        }
     }
 
     fn first_index(&self) -> raft::Result<u64> {

@@ -162,9 +162,7 @@ impl<E: LogEnv> Replica<E> {
         batch: ImportedBatch,
         token: Option<Token>,
     ) -> Result<(), ProposeError> {
-        let index = self
-            .consensus
-            .propose(EntryKind::Data, self.queue.next_number())?;
+        let index = self.consensus.propose(EntryKind::Data)?;
         self.enqueue(
             index,
             batch.offset_count(),

@@ -11,6 +11,7 @@
 mod checkpoint;
 mod format;
 mod frame;
+mod group_map;
 mod part_file;
 mod pieces;
 mod replay;

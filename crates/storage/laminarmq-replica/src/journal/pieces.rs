@@ -7,14 +7,15 @@
 //! them, while the processors are idle. So each store has its own fraction of the limits.
 
 use std::cmp::Reverse;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BinaryHeap;
+use std::collections::hash_map::Entry;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use laminarmq::{BufferWriter, SyncNow};
 
+use super::group_map::GroupMap;
 use crate::GroupId;
 
 /// With a piece that is due, those are written that would be due within this fraction (1/n) of the delay. That saves wake-ups.
@@ -66,7 +67,7 @@ impl Store {
 /// See the module documentation.
 pub(super) struct Pieces {
     limits: PieceLimits,
-    stores: BTreeMap<GroupId, Store>,
+    stores: GroupMap<Store>,
     /// The sum of their pieces.
     bytes: usize,
     /// The stores that get a deadline with the next reading of the clock.
@@ -86,7 +87,7 @@ impl PieceSchedule {
     pub(super) fn new(limits: PieceLimits) -> Self {
         Self(Arc::new(Mutex::new(Pieces {
             limits,
-            stores: BTreeMap::new(),
+            stores: GroupMap::default(),
             bytes: 0,
             begun: Vec::new(),
             deadlines: BinaryHeap::new(),

@@ -1,6 +1,6 @@
 //! Writes the journal, and releases its parts.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 
 use laminarmq::{DeferredSync, FailedSync, LogEnv};
@@ -9,6 +9,7 @@ use super::format::{
     COPY_HEADER_BYTES, FRAME_BYTES_MAX, Header, REVOCATION_BYTES, SECTOR, put_copy, put_revocation,
 };
 use super::frame::Frame;
+use super::group_map::GroupMap;
 use super::part_file::{GROWTH_BYTES, PartFile};
 use super::{
     Checkpoint, Extended, Extension, JOURNAL_FILES, JournalFs, PieceLimits, PieceSchedule, Written,
@@ -57,7 +58,7 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     must_erase_extended: bool,
     generation: u64,
     /// The logs with copies. `None`: the checkpoint in progress covers all of them.
-    logs: BTreeMap<GroupId, Option<DeferredSync<E>>>,
+    logs: GroupMap<Option<DeferredSync<E>>>,
     pieces: PieceSchedule,
     /// The next frame of the newest part.
     frame: Frame,
@@ -86,7 +87,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             is_extending: false,
             must_erase_extended: false,
             generation: 0,
-            logs: BTreeMap::new(),
+            logs: GroupMap::default(),
             pieces: PieceSchedule::new(limits.pieces),
             frame: Frame::default(),
             checkpoint: None,
@@ -133,7 +134,9 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     pub fn begin_checkpoint(&mut self) {
         if let Some(part) = self.parts.front_mut().filter(|part| !part.is_closed) {
             part.is_closed = true;
-            let stores = self.logs.values_mut().filter_map(Option::take);
+            let mut logs = Vec::from_iter(&mut self.logs);
+            logs.sort_unstable_by_key(|(group, _)| **group);
+            let stores = logs.into_iter().filter_map(|(_, sync)| sync.take());
             self.checkpoint = Some(Checkpoint::new(stores.collect()));
         }
     }
@@ -251,7 +254,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         };
         stored.release(&mut self.fs)?;
         self.unused.push(stored);
-        for (group, _) in self.logs.extract_if(.., |_, sync| sync.is_none()) {
+        for (group, _) in self.logs.extract_if(|_, sync| sync.is_none()) {
             self.pieces.lock().forget(group);
         }
         Ok(())

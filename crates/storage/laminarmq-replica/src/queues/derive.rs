@@ -240,8 +240,11 @@ impl DerivedState for Outcomes {
     }
 
     fn end_ready(&mut self) {
-        self.proposed_ids.clear();
-        self.proposed_moves.clear();
+        for proposed in [&mut self.proposed_ids, &mut self.proposed_moves] {
+            if !proposed.is_empty() {
+                proposed.clear();
+            }
+        }
     }
 
     fn write_checkpoint(&self, out: &mut Vec<u8>) {

@@ -51,9 +51,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     pub(crate) fn enqueue_outcomes(&mut self, update: &Update) -> Result<LogIndex, ProposeError> {
-        let index = self
-            .consensus
-            .propose(EntryKind::Outcomes, self.queue.next_number())?;
+        let index = self.consensus.propose(EntryKind::Outcomes)?;
         let payload = Payload::whole(update.encode().into());
         self.enqueue(index, 0, None, Waiting::Own(EntryKind::Outcomes, payload));
         Ok(index)

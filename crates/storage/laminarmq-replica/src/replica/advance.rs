@@ -48,20 +48,26 @@ impl<E: LogEnv> Replica<E> {
     /// Call it after opening, after ticks, messages and proposals, and after
     /// [`Replica::on_persisted`]. An error is fatal: the replica has stopped.
     pub fn advance(&mut self) -> Result<Effects<E>, Fatal> {
-        self.advance_within(Reach::Disk)
+        let mut effects = Effects::default();
+        self.advance_within(Reach::Disk, &mut effects)?;
+        Ok(effects)
     }
 
     /// As [`Self::advance`]. [`Reach::Memory`] requires [`Self::advances_in_memory`].
-    pub fn advance_within(&mut self, reach: Reach) -> Result<Effects<E>, Fatal> {
+    ///
+    /// It reuses the memory of earlier effects, also those of another replica. Their lists must be empty, and their job taken.
+    pub fn advance_within(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
         self.must_not_have_ended()?;
-        let mut effects = Effects::default();
+        effects.reuse();
         let before = self.own_progress();
-        let result = self.run_all(reach, &mut effects);
-        if cfg!(debug_assertions) && result.is_ok() {
-            self.assert_invariants(before, &effects);
+        if let Err(fatal) = self.run_all(reach, effects) {
+            (self.ended, *effects) = (true, Effects::default());
+            return Err(fatal);
         }
-        self.ended |= result.is_err();
-        result.map(|()| effects)
+        if cfg!(debug_assertions) {
+            self.assert_invariants(before, effects);
+        }
+        Ok(())
     }
 
     fn run_all(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
@@ -72,13 +78,13 @@ impl<E: LogEnv> Replica<E> {
             {
                 self.halt_for_error(error)?;
             }
-            self.tend_damage(effects)?;
-            if self.config.jobs == Jobs::Background || effects.jobs.is_empty() {
+            if self.has_damage_work() {
+                self.tend_damage(effects)?;
+            }
+            if effects.jobs.is_empty() || self.config.jobs == Jobs::Background {
                 break;
             }
-            for job in std::mem::take(&mut effects.jobs) {
-                self.take_job(job.run())?;
-            }
+            self.run_jobs(effects)?;
         }
         self.free_spare_capacity();
         if self.high_watermark != watermark {
@@ -92,7 +98,23 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    fn run(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
+    #[cold]
+    fn run_jobs(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        let mut jobs = std::mem::take(&mut effects.jobs).into_iter();
+        jobs.try_for_each(|job| self.take_job(job.run()))
+    }
+
+    /// Whether [`Self::continue_interrupted`] may have work.
+    fn is_interrupted(&self) -> bool {
+        self.moved_start.is_some()
+            || self.retries.is_some()
+            || self.install.is_some()
+            || self.persisting.has_state_work()
+    }
+
+    /// Continues what has waited for free space, for a saved state, or for the replica to be reopened.
+    #[cold]
+    fn continue_interrupted(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         if let Some(start) = self.moved_start.take() {
             effects.reset = Some(start);
         }
@@ -117,19 +139,25 @@ impl<E: LogEnv> Replica<E> {
         }
         if !self.waits_for_snapshot() {
             self.drop_trimmed()?;
+        }
+        Ok(())
+    }
+
+    fn run(&mut self, reach: Reach, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        if self.is_interrupted() {
+            self.continue_interrupted(effects)?;
+        }
+        if !self.waits_for_snapshot() {
             self.consensus.resume();
         }
         let is_full = |effects: &Effects<E>| {
-            let bytes: usize = effects.commands.iter().map(|(_, bytes)| bytes.len()).sum();
-            bytes >= COMMAND_BYTES_PER_ADVANCE
+            let bytes = || effects.commands.iter().map(|(_, bytes)| bytes.len());
+            !effects.commands.is_empty() && bytes().sum::<usize>() >= COMMAND_BYTES_PER_ADVANCE
         };
         loop {
             self.apply_own_batches();
-            while !is_full(effects)
-                && !self.waits_for_snapshot()
-                && let Some(ready) = self.consensus.ready()
-            {
-                self.process_ready(ready, effects)?;
+            while self.consensus.has_ready() && !is_full(effects) && !self.waits_for_snapshot() {
+                self.process_next_ready(effects)?;
             }
             if is_full(effects) {
                 effects.more = true;
@@ -140,6 +168,29 @@ impl<E: LogEnv> Replica<E> {
             }
         }
         self.take_visible(effects)?;
+        if self.has_reports() {
+            self.report(effects)?;
+        }
+        self.persisting.release(&mut effects.messages);
+        if !self.consensus.store().read_ahead.is_idle() {
+            self.plan_reads(reach, effects);
+        }
+        Ok(())
+    }
+
+    /// Whether [`Self::report`] may have work.
+    fn has_reports(&self) -> bool {
+        self.doubt.is_some()
+            || self.persisting.doubt != EndOfDoubt::No
+            || self.awaits_skip
+            || !self.askers.is_empty()
+            || !self.start_recipients.is_empty()
+            || self.compaction.has_recipients()
+    }
+
+    /// Ends a doubt, and tells other replicas what the raft crate does not know.
+    #[cold]
+    fn report(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         self.settle_doubt(effects);
         self.settle_skip(effects);
         self.send_compaction_progress(effects);
@@ -151,15 +202,14 @@ impl<E: LogEnv> Replica<E> {
             self.persisting.doubt = EndOfDoubt::No;
             effects.doubt_resolved = true;
         }
-        self.persisting.release(&mut effects.messages);
-        self.plan_reads(reach, effects);
         Ok(())
     }
 
     /// Planning reads the index, and may open files.
+    #[cold]
     fn plan_reads(&mut self, reach: Reach, effects: &mut Effects<E>) {
         if reach == Reach::Memory {
-            effects.more |= !self.consensus.store().read_ahead.is_idle();
+            effects.more = true;
             return;
         }
         let reads = self.consensus.plan_reads();
@@ -175,8 +225,9 @@ impl<E: LogEnv> Replica<E> {
             return;
         }
         let mut last = self.applied;
-        for entry in self.tracked.iter().take_while(|it| it.index <= commit) {
-            if entry.answered != Answered::Committed || entry.index.get() != last.get() + 1 {
+        for entry in &self.tracked {
+            let continues = entry.index <= commit && entry.index.get() == last.get() + 1;
+            if entry.answered != Answered::Committed || !continues {
                 break;
             }
             last = entry.index;
@@ -187,44 +238,65 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
-    fn process_ready(&mut self, ready: RaftReady, effects: &mut Effects<E>) -> Result<(), Fatal> {
-        match self.hold_ready(ready) {
-            Some(ready) => self.go_on(ready, effects),
-            None => Ok(()),
+    #[inline(never)]
+    fn process_next_ready(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        let ready = self.consensus.ready();
+        if self.install.is_some() {
+            self.hold_ready(ready);
+            return Ok(());
         }
+        self.go_on(ready, effects)
     }
 
+    #[inline]
     fn go_on(&mut self, mut ready: RaftReady, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let number = ready.number;
         self.persisting.seen = number;
-        self.persisting.state |= ready.vote_state.is_some();
-        if ready.vote_state.is_some() {
+        self.persisting.state |= ready.has_vote_state;
+        if ready.has_vote_state {
             self.persisting.voted = number;
         }
-        if !ready.entries.is_empty() {
-            let entries = std::mem::take(&mut ready.entries);
-            self.append(entries, effects)?;
+        if ready.entries > 0 {
+            self.append(ready.entries, effects)?;
             self.persisting.log = true;
         }
         self.drop_superseded(effects);
+        if ready.has_messages() {
+            self.send_messages(&mut ready, effects)?;
+        }
+        self.tail_cache.shrink();
+        self.tail_cache_changed();
+        self.consensus.finish(&ready)?;
+        if !ready.committed.is_empty() {
+            self.take_committed(&ready.committed, effects)?;
+        }
+        self.checkpoint_after_roll();
+        self.take_visible(effects)
+    }
 
+    /// Passes the messages of a `Ready` on, or holds those that wait for it to be persisted.
+    #[inline(never)]
+    fn send_messages(
+        &mut self,
+        ready: &mut RaftReady,
+        effects: &mut Effects<E>,
+    ) -> Result<(), Fatal> {
+        let (number, must_wait) = (ready.number, ready.messages_wait);
         let tail_cache = &self.tail_cache;
         let end_offset = self.end_offset;
         let members = &self.members;
         let mut messages = self.consensus.messages(
-            &mut ready,
+            ready,
             |consensus, at| Ok(entry(consensus, tail_cache, at)),
             |consensus| snapshot(consensus, end_offset, members),
         )?;
         if !self.can_describe_start() {
             messages.retain(|(_, it)| !matches!(it.body, PeerBody::Snapshot { .. }));
         }
-        self.tail_cache.shrink();
-        self.tail_cache_changed();
         for (_, message) in &mut messages {
             self.add_quiescence(message);
         }
-        if ready.messages_wait {
+        if must_wait {
             if self.consensus.store().unwritten().is_some() {
                 // Without these replies to its heartbeats, the leader could step down.
                 let (held, free) = messages.into_iter().partition(|(_, it)| needs_entries(it));
@@ -240,13 +312,10 @@ impl<E: LogEnv> Replica<E> {
             // A sole voter leads before its term is saved. After a crash it would send its learners other entries of that term.
             effects.messages.extend(messages);
         }
-        let committed = std::mem::take(&mut ready.committed);
-        self.consensus.finish(ready)?;
-        self.take_committed(&committed, effects)?;
-        self.checkpoint_after_roll();
-        self.take_visible(effects)
+        Ok(())
     }
 
+    #[inline(never)]
     fn take_committed(
         &mut self,
         committed: &[CommittedEntry],
@@ -283,20 +352,25 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Reports proposals that are persisted on a quorum, and advances the high watermark.
+    #[inline(always)]
     fn take_visible(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let committed = if self.is_leader() {
             self.consensus.commit()
         } else {
             self.applied
         };
+        if committed <= self.visible && self.applying.is_empty() {
+            return Ok(());
+        }
+        self.make_visible(committed, effects)
+    }
+
+    fn make_visible(&mut self, committed: LogIndex, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let visible = committed.min(self.last_written());
         if visible > self.visible {
             self.visible = visible;
             self.derived.settle(visible);
-            let count = self
-                .tracked
-                .partition_point(|tracked| tracked.index <= visible);
-            for done in self.tracked.drain(..count) {
+            while let Some(done) = self.tracked.pop_front_if(|it| it.index <= visible) {
                 self.tracked_bytes -= done.bytes;
                 match done.answered {
                     Answered::Committed => effects.committed.extend(done.answer()),

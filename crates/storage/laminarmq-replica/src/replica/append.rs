@@ -1,8 +1,7 @@
 //! Appends entries to the log: assigns offsets and epochs, decides when to roll, and writes batches
 //! of entries.
 
-use bytes::Bytes;
-use laminarmq::{Append, AppendError, LogEnv, poll_ready};
+use laminarmq::{AppendError, LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES, NO_TIMESTAMP};
 
 use crate::config::{Flush, RECORD_OVERHEAD_BYTES};
@@ -13,18 +12,14 @@ use crate::tail_cache::Cached;
 use crate::unwritten::Placed;
 use crate::{
     DropReason, Effects, EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, Fatal,
-    LogIndex, LogPoint, Offset, Payload, Token,
+    LogIndex, Offset, Payload,
 };
 
 impl<E: LogEnv> Replica<E> {
-    /// Appends the entries of a `Ready`, with one write per segment. They replace existing entries
+    /// Appends the entries of the present `Ready`, with one write per segment. They replace existing entries
     /// from the index of the first one on. Entries for which the disk has no space stay in memory.
-    pub(super) fn append(
-        &mut self,
-        entries: Vec<NewEntry>,
-        effects: &mut Effects<E>,
-    ) -> Result<(), Fatal> {
-        let first = entries.first().expect("called with entries").index;
+    pub(super) fn append(&mut self, entries: usize, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        let first = self.consensus.new_entry(0).at.index;
         if first <= self.last_index() {
             self.truncate(first, effects)?;
         }
@@ -34,9 +29,9 @@ impl<E: LogEnv> Replica<E> {
             "entries continue the log"
         );
         let mut segment_bytes = self.log().write_segment_bytes();
-        let mut placed = Vec::with_capacity(entries.len());
-        for entry in entries {
-            let entry = self.place(entry, segment_bytes, effects)?;
+        let mut placed = std::mem::take(&mut effects.placed);
+        for number in 0..entries {
+            let entry = self.place(self.consensus.new_entry(number), segment_bytes)?;
             if entry.cached.flags & FLAG_ROLL != 0 {
                 segment_bytes = 0;
             }
@@ -50,28 +45,35 @@ impl<E: LogEnv> Replica<E> {
             None => {
                 let (written, error) = self.write(&placed)?;
                 if let Some(error) = error {
-                    let group = self.config.group.get();
-                    tracing::warn!(group, %error, "the disk is full: new entries stay in memory until there is free space");
+                    self.warn_of_full_disk(&error);
                 }
                 written
             }
             Some(_) => 0,
         };
-        effects
-            .appended
-            .extend(placed[..written].iter().filter_map(Placed::appended));
+        for appended in placed[..written].iter().filter_map(Placed::appended) {
+            effects.appended.push(appended);
+        }
         if written < placed.len() {
             let rest = placed[written..].iter().cloned();
             let ready = self.persisting.seen();
             self.consensus.store_mut().keep_unwritten(rest, ready);
         }
-        for entry in placed {
+        for entry in placed.drain(..) {
             self.track(entry);
         }
+        effects.placed = placed;
         Ok(())
     }
 
+    #[cold]
+    fn warn_of_full_disk(&self, error: &AppendError) {
+        let group = self.config.group.get();
+        tracing::warn!(group, %error, "the disk is full: new entries stay in memory until there is free space");
+    }
+
     /// Retries writing the entries for which the disk had no space.
+    #[cold]
     pub(super) fn write_unwritten(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let store = self.consensus.store_mut();
         let Some(mut unwritten) = store.take_unwritten() else {
@@ -101,16 +103,9 @@ impl<E: LogEnv> Replica<E> {
 
     /// Prepares an entry for writing: assigns its offsets and flags, and encodes it.
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
-    fn place(
-        &mut self,
-        entry: NewEntry,
-        segment_bytes: u64,
-        effects: &mut Effects<E>,
-    ) -> Result<Placed, Fatal> {
-        let at = LogPoint {
-            index: entry.index,
-            term: entry.term,
-        };
+    #[inline(always)]
+    fn place(&mut self, entry: NewEntry, segment_bytes: u64) -> Result<Placed, Fatal> {
+        let at = entry.at;
         let roll_next = std::mem::take(&mut self.roll_next);
         let roll = if segment_bytes >= self.config.segment_bytes || roll_next {
             FLAG_ROLL
@@ -118,7 +113,7 @@ impl<E: LogEnv> Replica<E> {
             0
         };
         let mut base_offset = self.end_offset;
-        let Some(number) = entry.queued else {
+        if !entry.is_queued {
             self.own_noop = Some(at);
             let cached = Cached {
                 at,
@@ -132,11 +127,11 @@ impl<E: LogEnv> Replica<E> {
                 timestamp: NO_TIMESTAMP,
                 next_offset: base_offset,
                 token: None,
+                verified_crc: None,
             });
-        };
-        let mut superseded = Vec::new();
-        let queued = self.queue.take(number, &mut superseded);
-        drop_never_appended(superseded, effects);
+        }
+        let queued = self.queue.take(at);
+        let mut verified_crc = None;
         let Queued { token, waiting, .. } =
             queued.expect("a payload is queued until its entry is appended");
         let (kind, flags, payload, header, records) = match waiting {
@@ -147,11 +142,7 @@ impl<E: LogEnv> Replica<E> {
             Waiting::Batch(batch) => {
                 let base = i64::try_from(base_offset.get());
                 let base = base.map_err(|_| bad(at.index, "no offsets are left"))?;
-                let head = batch.head(base, at.term.leader_epoch());
-                let payload = Payload {
-                    head: Bytes::copy_from_slice(&head),
-                    body: batch.body().clone(),
-                };
+                verified_crc = Some(batch.crc());
                 let header = BatchHeader {
                     base_offset: base,
                     ..*batch.header()
@@ -163,6 +154,8 @@ impl<E: LogEnv> Replica<E> {
                     0
                 };
                 let is_transactional = header.attributes.is_transactional();
+                let [head, body] = batch.into_pieces(base, at.term.leader_epoch());
+                let payload = Payload { head, body };
                 (
                     EntryKind::Data,
                     roll | producer
@@ -228,33 +221,18 @@ impl<E: LogEnv> Replica<E> {
             timestamp: header.map_or(NO_TIMESTAMP, |header| header.max_timestamp),
             next_offset,
             token,
+            verified_crc,
         })
     }
 
     /// Writes entries to the log, with one write per run of entries between rolls. If the disk is full, returns the
     /// number of written entries and the error.
     fn write(&mut self, placed: &[Placed]) -> Result<(usize, Option<AppendError>), Fatal> {
-        let pieces: Vec<[&[u8]; 2]> = placed
-            .iter()
-            .map(|entry| entry.cached.payload.pieces())
-            .collect();
-        let records: Vec<Append<'_>> = placed
-            .iter()
-            .zip(&pieces)
-            .map(|(entry, value)| Append {
-                term: entry.cached.at.term.get(),
-                kind: entry.cached.kind.as_u8(),
-                flags: entry.cached.flags,
-                key: entry.cached.base_offset.get(),
-                timestamp: entry.timestamp,
-                value,
-            })
-            .collect();
-        let mut rest = &records[..];
+        let mut rest = placed;
         let mut no_room = None;
         while let Some(first) = rest.first() {
             let log = self.consensus.store_mut().log_mut();
-            if first.flags & FLAG_ROLL != 0 {
+            if first.cached.flags & FLAG_ROLL != 0 {
                 match poll_ready(log.roll()) {
                     Err(error) if error.is_out_of_room() => {
                         no_room = Some(error);
@@ -268,27 +246,25 @@ impl<E: LogEnv> Replica<E> {
             let run = rest
                 .iter()
                 .skip(1)
-                .position(|record| record.flags & FLAG_ROLL != 0);
+                .position(|entry| entry.cached.flags & FLAG_ROLL != 0);
             let (run, after) = rest.split_at(run.map_or(rest.len(), |at| at + 1));
-            let appended = match (&self.config.write_behind, self.config.flush) {
-                (Some(limits), Flush::Sync) => poll_ready(log.append_behind(run, limits)),
-                _ => poll_ready(log.append_many(run)),
-            };
-            match appended {
+            let limits = self.config.write_behind.as_ref();
+            let behind = limits.filter(|_| self.config.flush == Flush::Sync);
+            match poll_ready(log.append_from(run, behind)) {
                 Err(error) if error.is_out_of_room() => {
                     no_room = Some(error);
                     break;
                 }
                 appended => appended?,
             };
-            let has_tier = self.derived.tiers.latest().is_some();
-            self.persisting.needs_sync |= run.iter().any(|record| {
-                record.flags & FLAG_MARKER != 0
-                    || (has_tier && record.kind == EntryKind::Producers.as_u8())
+            let has_tier = || self.derived.tiers.latest().is_some();
+            self.persisting.needs_sync |= run.iter().any(|Placed { cached, .. }| {
+                cached.flags & FLAG_MARKER != 0
+                    || (cached.kind == EntryKind::Producers && has_tier())
             });
             rest = after;
         }
-        Ok((records.len() - rest.len(), no_room))
+        Ok((placed.len() - rest.len(), no_room))
     }
 
     fn track(&mut self, entry: Placed) {
@@ -318,10 +294,14 @@ impl<E: LogEnv> Replica<E> {
         if !cached.kind.is_routine() {
             self.last_unusual = index;
         }
+        if !cached.is_plain() {
+            self.last_special = index;
+        }
         self.tail_cache.push(cached);
     }
 
     /// Truncates the end of the log from `from` on, since a newer leader has other entries there.
+    #[cold]
     fn truncate(&mut self, from: LogIndex, effects: &mut Effects<E>) -> Result<(), Fatal> {
         assert!(
             from > self.applied && from > self.visible,
@@ -344,31 +324,16 @@ impl<E: LogEnv> Replica<E> {
 
     /// Drops the payloads that are left after a `Ready`: their entries were superseded.
     pub(super) fn drop_superseded(&mut self, effects: &mut Effects<E>) {
-        if !self.queue.is_empty() {
-            let mut superseded = Vec::new();
-            self.queue.clear(&mut superseded);
-            drop_never_appended(superseded, effects);
+        for token in self.queue.clear() {
+            effects.dropped.push((token, DropReason::NeverAppended));
         }
         self.derived.end_ready();
     }
 }
 
-fn drop_never_appended<E: LogEnv>(tokens: Vec<Token>, effects: &mut Effects<E>) {
-    let reason = DropReason::NeverAppended;
-    effects
-        .dropped
-        .extend(tokens.into_iter().map(|token| (token, reason)));
-}
-
-/// Parses the header of a batch. The header is complete in the first non-empty buffer of the
-/// payload.
+/// Parses the header of a batch.
 pub(crate) fn parse_head(payload: &Payload) -> Option<BatchHeader> {
-    let front = if payload.head.is_empty() {
-        &payload.body
-    } else {
-        &payload.head
-    };
-    let header = BatchHeader::parse(front.get(..HEAD_BYTES)?).ok()?;
+    let header = BatchHeader::parse(payload.front().get(..HEAD_BYTES)?).ok()?;
     (header.size == payload.len()).then_some(header)
 }
 

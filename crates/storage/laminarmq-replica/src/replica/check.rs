@@ -42,7 +42,7 @@ const INDEX_MAX: u64 = 1 << 62;
 
 /// A received entry that the log does not have.
 struct Missing {
-    index: LogIndex,
+    at: LogPoint,
     /// The offset after the entry.
     next_offset: Offset,
     /// The validated header, if the entry is a batch. It is not parsed again.
@@ -107,7 +107,7 @@ impl<E: LogEnv> Replica<E> {
             }
             _ => {}
         }
-        self.consensus.step(from, &message, |_| None)
+        self.consensus.step(from, &message)
     }
 
     fn must_have(&self, index: LogIndex) -> Result<(), PeerError> {
@@ -143,23 +143,19 @@ impl<E: LogEnv> Replica<E> {
             // Entries that were accepted earlier still wait for free disk space.
             return Err(PeerError::Busy);
         }
-        let first_number = self.queue.next_number();
-        let Some(first) = new.first().map(|missing| missing.index) else {
-            return self.consensus.step(from, &message, |_| None);
-        };
-        let number_of =
-            |index: LogIndex| Some(first_number + index.get().checked_sub(first.get())?);
-        let result = self.consensus.step(from, &message, number_of);
-        let PeerBody::Append { entries, .. } = message.body else {
+        let result = self.consensus.step(from, &message);
+        // The log did not have that entry before, so it has it only if the crate has accepted the message.
+        let first = new.first().map(|missing| missing.at);
+        let accepted = first.filter(|first| self.consensus.matches(*first));
+        let (Some(first), PeerBody::Append { entries, .. }) = (accepted, message.body) else {
             return result;
         };
-        let fresh = entries.into_iter().filter(|entry| entry.index >= first);
+        let fresh = entries
+            .into_iter()
+            .filter(|entry| entry.index >= first.index);
         for (entry, missing) in fresh.zip(new) {
-            debug_assert_eq!(entry.index, missing.index, "new entries are a suffix");
-            let at = LogPoint {
-                index: entry.index,
-                term: entry.term,
-            };
+            let at = missing.at;
+            debug_assert_eq!(entry.index, at.index, "new entries are a suffix");
             let PeerEntry {
                 kind,
                 flags,
@@ -222,7 +218,7 @@ impl<E: LogEnv> Replica<E> {
             };
             if !new.is_empty() || !self.consensus.matches(point) {
                 new.push(Missing {
-                    index: entry.index,
+                    at: point,
                     next_offset: offset,
                     header,
                 });

@@ -41,6 +41,12 @@ pub(super) fn is_progress(body: &PeerBody) -> bool {
     )
 }
 
+impl CompactionProgress {
+    pub(super) fn has_recipients(&self) -> bool {
+        !self.recipients.is_empty()
+    }
+}
+
 impl<E: LogEnv> Replica<E> {
     /// As follower: sends the progress of compaction to the leader with the next effects. Call it periodically, once all members
     /// support [`PeerBody::CompactionReport`].

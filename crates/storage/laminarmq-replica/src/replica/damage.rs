@@ -313,7 +313,17 @@ impl<E: LogEnv> Replica<E> {
             .map(|(_, voter)| voter)
     }
 
+    /// Whether [`Self::tend_damage`] may have work.
+    pub(super) fn has_damage_work(&self) -> bool {
+        self.halt.is_some()
+            || self.is_damaged()
+            || !self.damage.jobs.is_empty()
+            || !self.damage.messages.is_empty()
+            || !self.consensus.store().suspects.borrow().is_empty()
+    }
+
     /// Continues inspections, repairs and a halt.
+    #[cold]
     pub(super) fn tend_damage(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         self.retry_halt();
         let is_inspected = self.halt.as_ref().is_none_or(Halt::needs_inspection);

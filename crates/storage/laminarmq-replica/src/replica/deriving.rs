@@ -33,9 +33,8 @@ impl<E: LogEnv> Replica<E> {
     /// pending.
     pub(crate) fn propose_checkpoint(&mut self) -> bool {
         if !self.derived.checkpoint.queued {
-            let number = self.queue.next_number();
             // During a leadership transfer, the next leader writes the checkpoint.
-            let Ok(index) = self.consensus.propose(EntryKind::Producers, number) else {
+            let Ok(index) = self.consensus.propose(EntryKind::Producers) else {
                 return false;
             };
             self.enqueue(index, 0, None, Waiting::Checkpoint);

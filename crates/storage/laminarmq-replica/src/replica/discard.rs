@@ -75,9 +75,7 @@ impl<E: LogEnv> Replica<E> {
     fn abort_ambiguous(&mut self, open: &OpenTransaction) -> Result<(), DiscardError> {
         let ending = unnumbered_ending(open, Outcome::Abort);
         if self.transaction_of(ending.producer_id).is_some() {
-            let proposed = self
-                .consensus
-                .propose(EntryKind::Data, self.queue.next_number());
+            let proposed = self.consensus.propose(EntryKind::Data);
             let index = proposed.map_err(|_| DiscardError::NotLeader)?;
             self.enqueue(index, 1, None, Waiting::Marker(Box::new(ending)));
             self.derived.transactions.propose(ending.producer_id, None);

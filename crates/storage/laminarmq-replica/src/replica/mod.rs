@@ -9,7 +9,7 @@
 //!     the log and the raft-state of each are
 //! ```
 //!
-//! A `Ready` is one batch of output of the raft crate. The caller owns the threads: it calls
+//! A `Ready` is one batch of output of the Raft module. The caller owns the threads: it calls
 //! [`Replica::tick`], [`Replica::step`] and the propose functions, then [`Replica::advance`] once
 //! for one or many of these calls, and performs the returned effects.
 
@@ -42,6 +42,7 @@ mod reopen;
 mod repair;
 mod repair_source;
 mod snapshot;
+mod steady;
 mod trim;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -72,6 +73,7 @@ pub use in_memory::Reach;
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch, TimeTarget};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;
+pub use steady::SteadyState;
 pub use trim::TrimProposed;
 
 pub(crate) use append::parse_head;
@@ -153,6 +155,8 @@ pub struct Replica<E: LogEnv> {
     own_noop: Option<LogPoint>,
     /// No later entry has a kind that [is not routine](EntryKind::is_routine).
     last_unusual: LogIndex,
+    /// All later entries are [plain batches](crate::tail_cache::Cached::is_plain).
+    last_special: LogIndex,
     /// Roll the segment before the next entry, if this replica is the leader by then.
     roll_next: bool,
     pub(crate) persisting: Persisting,
@@ -213,8 +217,7 @@ impl<E: LogEnv> Replica<E> {
         change.check().map_err(bad)?;
         let bytes = Bytes::from(change.encode());
         self.may_append(bytes.len() as u64)?;
-        let number = self.queue.next_number();
-        let index = self.consensus.propose_membership(change, number)?;
+        let index = self.consensus.propose_membership(change)?;
         let waiting = Waiting::Own(EntryKind::Membership, Payload::whole(bytes));
         self.enqueue(index, 0, Some(token), waiting);
         Ok(())
@@ -271,11 +274,12 @@ impl<E: LogEnv> Replica<E> {
         token: Token,
         waiting: Waiting,
     ) -> Result<(), ProposeError> {
-        let index = self.consensus.propose(kind, self.queue.next_number())?;
+        let index = self.consensus.propose(kind)?;
         self.enqueue(index, records, Some(token), waiting);
         Ok(())
     }
 
+    #[inline]
     pub(crate) fn enqueue(
         &mut self,
         index: LogIndex,

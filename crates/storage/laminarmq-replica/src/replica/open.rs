@@ -149,6 +149,7 @@ impl<E: LogEnv> Replica<E> {
             Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
         Ok(Self {
             last_unusual: consensus.last_index(),
+            last_special: consensus.last_index(),
             awaits_skip: is_lossy && config.tier_use != TierUse::Off,
             lossy_members: is_lossy.then_some(config.replica).into_iter().collect(),
             tail_cache: TailCache::new(config.tail_cache_bytes),

@@ -86,8 +86,7 @@ impl<E: LogEnv> Replica<E> {
         self.may_append(0)?;
         let limit = LogIndex(self.consensus.commit().get() + PADDING_ENTRIES_MAX);
         while self.consensus.last_index() < self.members.index.min(limit) {
-            let number = self.queue.next_number();
-            let index = self.consensus.propose(EntryKind::Noop, number)?;
+            let index = self.consensus.propose(EntryKind::Noop)?;
             let waiting = Waiting::Own(EntryKind::Noop, Payload::default());
             self.enqueue(index, 0, None, waiting);
         }

@@ -103,8 +103,13 @@ impl Persisting {
     }
 
     /// Whether a state is to be saved, or a saved one is to take effect.
+    #[inline]
     pub(super) fn has_state_work(&self) -> bool {
         self.state || self.state_waits || self.saved_start.is_some() || self.doubt != EndOfDoubt::No
+    }
+
+    pub(super) fn is_saving_state(&self) -> bool {
+        self.out.is_some_and(|out| out.has_state)
     }
 
     pub(super) fn is_out(&self) -> bool {
@@ -155,7 +160,14 @@ impl Persisting {
         self.vote_states = ready;
     }
 
+    #[inline]
     pub(super) fn release(&mut self, into: &mut Messages) {
+        if !self.held.is_empty() || !self.held_for_vote_state.is_empty() {
+            self.release_held(into);
+        }
+    }
+
+    fn release_held(&mut self, into: &mut Messages) {
         let queues = [
             (&mut self.held, self.done),
             (&mut self.held_for_vote_state, self.vote_states),

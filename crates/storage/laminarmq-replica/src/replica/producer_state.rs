@@ -44,12 +44,10 @@ impl<E: LogEnv> Replica<E> {
         self.enqueue_batch(batch, token).map(|()| Proposed::Queued)
     }
 
-    /// Checks that the batch may be proposed. Returns the result for a batch that the log has already.
+    /// The first half of [`Self::propose_batch`], for a caller that keeps a rejected batch. Returns the result for a batch that the log
+    /// has already.
     #[inline]
-    pub(crate) fn check_batch(
-        &mut self,
-        batch: &CheckedBatch,
-    ) -> Result<Option<Proposed>, ProposeError> {
+    pub fn check_batch(&mut self, batch: &CheckedBatch) -> Result<Option<Proposed>, ProposeError> {
         self.may_propose(batch.size() as u64)?;
         self.check_transaction(batch)?;
         if let Some(stamp) = batch.producer()
@@ -64,16 +62,14 @@ impl<E: LogEnv> Replica<E> {
         Ok(None)
     }
 
+    /// The second half, which must directly follow the first.
     #[inline]
-    pub(crate) fn enqueue_batch(
-        &mut self,
-        batch: CheckedBatch,
-        token: Token,
-    ) -> Result<(), ProposeError> {
+    pub fn enqueue_batch(&mut self, batch: CheckedBatch, token: Token) -> Result<(), ProposeError> {
         let stamp = batch.producer();
         let last_delta = batch.last_offset_delta();
-        let waiting = Waiting::Batch(Box::new(batch));
-        self.propose(EntryKind::Data, u64::from(last_delta) + 1, token, waiting)?;
+        let index = self.consensus.propose(EntryKind::Data)?;
+        let records = u64::from(last_delta) + 1;
+        self.enqueue(index, records, Some(token), Waiting::Batch(batch));
         if let Some(stamp) = stamp {
             self.derived.producers.propose(stamp, last_delta);
         }

@@ -163,6 +163,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Halts after an error that corruption has caused. Returns any other one.
+    #[cold]
     pub(super) fn halt_for_error(&mut self, error: Fatal) -> Result<(), Fatal> {
         let Some(found) = error.corruption() else {
             return Err(error);

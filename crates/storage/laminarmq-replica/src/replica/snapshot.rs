@@ -60,7 +60,7 @@ impl<E: LogEnv> Replica<E> {
             members,
         } = &mut message.body
         else {
-            return self.consensus.step(from, &message, |_| None);
+            return self.consensus.step(from, &message);
         };
         let at = *at;
         let start_offset = *offset;
@@ -86,7 +86,7 @@ impl<E: LogEnv> Replica<E> {
             && message.term == self.leader_epoch()
             && at.index <= self.consensus.commit();
         if !is_answered_later {
-            self.consensus.step(from, &message, |_| None)?;
+            self.consensus.step(from, &message)?;
         }
         if self.consensus.has_snapshot() {
             self.install = Some(install);
@@ -109,16 +109,11 @@ impl<E: LogEnv> Replica<E> {
             .is_some_and(|install| install.ready.is_some())
     }
 
-    /// Keeps the `Ready` if it contains the snapshot; returns any other one.
-    pub(super) fn hold_ready(&mut self, ready: RaftReady) -> Option<RaftReady> {
-        match &mut self.install {
-            Some(install) => {
-                assert!(ready.entries.is_empty(), "nothing was heard since it came");
-                install.ready = Some(ready);
-                None
-            }
-            None => Some(ready),
-        }
+    /// Keeps the `Ready` that contains the snapshot.
+    #[cold]
+    pub(super) fn hold_ready(&mut self, ready: RaftReady) {
+        assert!(ready.entries == 0, "nothing was heard since it came");
+        self.install.as_mut().expect("a snapshot has come").ready = Some(ready);
     }
 
     /// Whether there is a snapshot to be saved.
@@ -220,7 +215,7 @@ impl<E: LogEnv> Replica<E> {
         let mut ready = install
             .ready
             .expect("it was saved, so its `Ready` was taken");
-        ready.vote_state = None;
+        ready.has_vote_state = false;
         Ok(Some(ready))
     }
 }

@@ -63,9 +63,7 @@ impl<E: LogEnv> Replica<E> {
             self.propose_checkpoint();
         }
         let waiting = Waiting::Own(EntryKind::Trim, Payload::whole(Bytes::from(trim.encode())));
-        self.proposed_trim = self
-            .consensus
-            .propose(EntryKind::Trim, self.queue.next_number())?;
+        self.proposed_trim = self.consensus.propose(EntryKind::Trim)?;
         self.enqueue(self.proposed_trim, 0, Some(token), waiting);
         Ok(())
     }

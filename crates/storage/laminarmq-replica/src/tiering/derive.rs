@@ -41,6 +41,7 @@ impl Tiers {
     }
 
     /// With the effects of all proposals.
+    #[inline]
     pub(crate) fn latest(&self) -> Option<&Arc<Tier>> {
         self.proposed.as_ref().or_else(|| self.in_log())
     }

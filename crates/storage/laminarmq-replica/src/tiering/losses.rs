@@ -127,7 +127,7 @@ impl<E: LogEnv> Replica<E> {
             (EntryKind::Filler, 0, filler),
             (EntryKind::Data, skipped, batch),
         ] {
-            let index = self.consensus.propose(kind, self.queue.next_number())?;
+            let index = self.consensus.propose(kind)?;
             self.enqueue(index, offsets, None, waiting);
         }
         Ok(())

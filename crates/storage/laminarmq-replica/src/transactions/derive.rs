@@ -62,7 +62,9 @@ impl DerivedState for Transactions {
     }
 
     fn end_ready(&mut self) {
-        self.proposed.clear();
+        if !self.proposed.is_empty() {
+            self.proposed.clear();
+        }
     }
 
     fn write_checkpoint(&self, out: &mut Vec<u8>) {

@@ -44,9 +44,7 @@ impl<E: LogEnv> Replica<E> {
             first_offset,
         }
         .encode_begin();
-        let index = self
-            .consensus
-            .propose(EntryKind::Begin, self.queue.next_number())?;
+        let index = self.consensus.propose(EntryKind::Begin)?;
         let waiting = Waiting::Own(EntryKind::Begin, Payload::whole(payload));
         self.enqueue(index, 0, None, waiting);
         self.derived.transactions.propose(id, Some(transaction));

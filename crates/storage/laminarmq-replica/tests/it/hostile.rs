@@ -275,7 +275,7 @@ impl Target {
                     let head = Bytes::copy_from_slice(&fresh.head(base, epoch));
                     Payload {
                         head,
-                        body: fresh.body().clone(),
+                        body: Bytes::copy_from_slice(fresh.body()),
                     }
                 }
                 (EntryKind::Data, _) => Payload::whole(fresh.to_bytes(base, epoch)),

@@ -239,14 +239,13 @@ fn stored_batch_differs_only_in_offset_and_epoch() {
     let mut node = Node::new(config(1, &[1]));
     node.settle();
     let batch = common::batch("same", 5, 77);
-    let body = batch.body().clone();
-    node.replica.propose_batch(batch, Token(1)).unwrap();
+    node.replica.propose_batch(batch.clone(), Token(1)).unwrap();
     node.settle();
     let plan = node.replica.fetch(node.query(3, 1)).unwrap();
     let pieces = plan.read().unwrap();
     assert_eq!(
         pieces[1].as_ptr(),
-        body.as_ptr(),
+        batch.body().as_ptr(),
         "the body is the very buffer that came"
     );
     let header = BatchHeader::parse(&pieces[0]).unwrap();

@@ -90,7 +90,9 @@ impl Fixture {
         };
         let pieces = pieces.iter().map(|piece| Bytes::copy_from_slice(piece));
         self.out.push(pieces.collect()).await.unwrap();
-        self.out.answered(request).await.unwrap();
+        if self.out.answered(request) {
+            self.out.flush().await.unwrap();
+        }
     }
 }
 

@@ -45,7 +45,7 @@ async fn only_pending_partitions_time_out() {
         Pending::Appending(first),
         Pending::Appending(second),
         Pending::Appending(third),
-        Pending::Known(Err(ProduceError::NoRecords)),
+        Pending::Rejected(Some(Box::new(ProduceError::NoRecords))),
     ];
     let metrics = Metrics::new(&Env::system(), BuildInfo::default());
     let started = started(Duration::from_secs(1), results);

@@ -2,30 +2,113 @@
 
 use super::{Router, ShardInput};
 use crate::limits::SHARD_BATCH_LEN;
-use laminarmq_shard::Input;
+use laminarmq_shard::{Input, TransactionInput};
+use laminarmq_types::ShardError;
+use tokio::sync::mpsc::Permit;
 
-/// Inputs by shard, in their order.
+/// The first capacity of a list: more than the requests that a producer has in flight by default.
+const SEVERAL_LEN: usize = 8;
+
+/// Inputs by shard, in their order. A single one needs no list.
 #[derive(Default)]
-pub struct Handover(Vec<(usize, Vec<ShardInput>)>);
+pub struct Handover(Vec<(usize, ShardInput)>);
 
 impl Handover {
+    // Inlined, so that the input is built in its place.
+    #[inline(always)]
     pub fn add(&mut self, shard: usize, input: ShardInput) {
-        match self.0.iter_mut().rfind(|(it, _)| *it == shard) {
-            Some((_, inputs)) if inputs.len() < SHARD_BATCH_LEN => inputs.push(input),
-            _ => self.0.push((shard, vec![input])),
+        // The placeholder owns nothing.
+        std::mem::forget(std::mem::replace(self.next_place(shard), input));
+    }
+
+    /// Adds a placeholder after the latest input for this shard.
+    fn next_place(&mut self, shard: usize) -> &mut ShardInput {
+        let latest = self.0.iter().rposition(|(it, _)| *it == shard);
+        let is_full = |input: &ShardInput| matches!(input, Input::Several(inputs) if inputs.len() >= SHARD_BATCH_LEN);
+        let Some(latest) = latest.filter(|latest| !is_full(&self.0[*latest].1)) else {
+            return &mut self.0.push_mut((shard, Input::Room)).1;
+        };
+        let latest = &mut self.0[latest].1;
+        if !matches!(latest, Input::Several(_)) {
+            let mut inputs = Vec::with_capacity(SEVERAL_LEN);
+            inputs.push(std::mem::replace(latest, Input::Room));
+            *latest = Input::Several(inputs);
+        }
+        match latest {
+            Input::Several(inputs) => inputs.push_mut(Input::Room),
+            _ => unreachable!("it has become a list"),
         }
     }
 
     pub fn drain(&mut self) -> impl Iterator<Item = (usize, ShardInput)> {
-        self.0
-            .drain(..)
-            .map(|(shard, inputs)| (shard, Input::Several(inputs)))
+        self.0.drain(..)
     }
 
-    /// Waits while a mailbox is full. The inputs for a shard that has stopped are dropped, with their reply handles.
+    /// Runs each shard on this thread if possible, and otherwise waits while its mailbox is full.
     pub async fn send(&mut self, router: &Router) {
         for (shard, input) in self.drain() {
-            let _ = router.send(shard, input).await;
+            if let Some(rest) = router.step_here(shard, input) {
+                deliver(router.reserve(shard).await, rest);
+            }
         }
+    }
+
+    /// As [`Self::send`], but leaves all steps to the threads of the shards.
+    pub async fn send_to_mailboxes(&mut self, router: &Router) {
+        for (shard, input) in self.drain() {
+            let place = match router.try_reserve(shard) {
+                Ok(place) => Ok(place),
+                Err(_) => router.reserve(shard).await,
+            };
+            deliver(place, input);
+        }
+    }
+}
+
+#[inline]
+fn deliver(place: Result<Permit<'_, ShardInput>, ShardError>, input: ShardInput) {
+    match place {
+        Ok(place) => place.send(input),
+        Err(error) => refuse(input, &error),
+    }
+}
+
+/// Tells the sender of each batch that it was not stored. Any other input is dropped, with its reply handle.
+#[cold]
+fn refuse(input: ShardInput, error: &ShardError) {
+    let append = match input {
+        Input::Several(inputs) => return inputs.into_iter().for_each(|it| refuse(it, error)),
+        Input::Append(append) => append,
+        Input::Transaction(_, input) => match *input {
+            TransactionInput::Append(append, _) => append,
+            _ => return,
+        },
+        _ => return,
+    };
+    let _ = append.reply.result.send(Err(error.clone()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn inputs_keep_their_order_in_lists_of_limited_length() {
+        let mut handover = Handover::default();
+        let input = |number: usize| Input::ReportCompaction {
+            group: laminarmq_replica::GroupId(number as u64),
+        };
+        handover.add(1, input(0));
+        (0..=SHARD_BATCH_LEN).for_each(|number| handover.add(0, input(number)));
+        let number = |input: &ShardInput| match input {
+            Input::ReportCompaction { group } => usize::try_from(group.get()).unwrap(),
+            _ => panic!("another input"),
+        };
+        let sent = Vec::from_iter(handover.drain().map(|(shard, input)| match input {
+            Input::Several(inputs) => (shard, inputs.iter().map(number).collect()),
+            single => (shard, vec![number(&single)]),
+        }));
+        let full = Vec::from_iter(0..SHARD_BATCH_LEN);
+        assert_eq!(sent, [(1, vec![0]), (0, full), (0, vec![SHARD_BATCH_LEN])]);
     }
 }

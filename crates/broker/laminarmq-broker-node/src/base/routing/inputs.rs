@@ -5,7 +5,7 @@ use laminarmq::FileEnv;
 use laminarmq_metadata::host::{self, ProposalToken};
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, TrimTo};
 use laminarmq_shard::queues::Answer;
-use laminarmq_shard::{Append, Appended, Input, ShardTypeConfig, TransactionInput};
+use laminarmq_shard::{Append, Appended, Input, Output, ShardTypeConfig, TransactionInput};
 use laminarmq_types::ShardError;
 use laminarmq_types::transactions::Join;
 use tokio::sync::{mpsc, oneshot};
@@ -55,6 +55,10 @@ impl From<oneshot::Sender<Result<Appended, ShardError>>> for AppendReply {
 
 pub type ShardInput = Input<BrokerTypeConfig>;
 
+// Each batch causes two inputs and three outputs, which are moved several times. Box what would make them larger.
+const _: () =
+    assert!(size_of::<ShardInput>() <= 200 && size_of::<Output<BrokerTypeConfig>>() <= 208);
+
 pub(crate) type Mailbox = mpsc::Sender<ShardInput>;
 
 /// Where to send the result of a proposed command.
@@ -70,7 +74,7 @@ pub enum CommandReply {
 }
 
 /// The input for a batch; `join` is set if it is of a transaction.
-#[inline]
+#[inline(always)]
 pub fn append_input(append: Append<BrokerTypeConfig>, join: Option<Box<Join>>) -> ShardInput {
     match join {
         None => Input::Append(append),

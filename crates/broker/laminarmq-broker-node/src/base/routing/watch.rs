@@ -45,6 +45,7 @@ impl PartitionWatch {
     }
 
     /// Publishes a new status and wakes all waiters.
+    #[inline]
     pub fn update(&self, status: PartitionStatus) {
         let mut inner = self.lock();
         inner.status = status;
@@ -74,6 +75,9 @@ impl PartitionWatch {
 
     fn wake(&self, mut inner: MutexGuard<'_, Inner>) {
         self.version.fetch_add(1, Ordering::Release);
+        if inner.waiting.is_empty() {
+            return;
+        }
         let waiting = std::mem::take(&mut inner.waiting);
         drop(inner);
         for Waiting { signal, key, .. } in waiting {

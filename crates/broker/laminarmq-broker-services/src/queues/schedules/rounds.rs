@@ -8,6 +8,8 @@ use crate::partitions::{Sent, Wait};
 use crate::security::access::{Topic, op};
 use crate::{NodeContext, RequestContext};
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
+use laminarmq_broker_node::base::routing::Handover;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_replica::Offset;
 use laminarmq_replica::queues::BatchIds;
@@ -139,11 +141,18 @@ async fn append(
         memory: None,
         schedules: Some(changes),
     };
-    let producing = (home.service()).produce(permit, PARTITION, sent, Wait::InSync, None);
-    let appending = producing.await.map_err(|error| match error {
+    let rejected = |error| match error {
         ProduceError::Refused(error) => error,
         other => ShardError::Unsuitable(other.to_string()),
-    })?;
+    };
+    let (mut handover, terms) = (Handover::default(), (Wait::InSync, home.node.env.now_ms()));
+    let produced = (home.service()).produce(permit, PARTITION, sent, terms, &mut handover);
+    let (appending, rest) = produced.map_err(rejected)?;
+    OptionFuture::from(rest)
+        .await
+        .transpose()
+        .map_err(rejected)?;
+    handover.send_to_mailboxes(&home.node.router).await;
     let appended = appending.result.await.unwrap_or(Err(ShardError::Closing))?;
     Ok(appended.base_offset)
 }

@@ -198,6 +198,7 @@ impl TopicSettings {
 
     /// The retention limits with the cleanup policy applied: without "delete", records do not expire. A compacted topic
     /// starts new segments in time for `max.compaction.lag.ms`, because only full segments are compacted.
+    #[inline(always)]
     pub fn retention_in_effect(&self) -> Retention {
         let mut retention = self.retention;
         // Only a declared queue keeps unfinished jobs. Elsewhere a record would expire before it is due.
