@@ -27,11 +27,9 @@ class Failed(Exception):
 
 
 def prepare():
-    """Builds the programs, unless LAMINARMQ_BIN names the broker."""
+    """Builds the broker, unless LAMINARMQ_BIN names it."""
     if "LAMINARMQ_BIN" not in os.environ:
-        # Together, their dependencies would have other features, and the broker would be compiled again.
-        for packages in ([], ["-p", "laminarmq-bench"]):
-            subprocess.run(["cargo", "build", "--release", "--locked", *packages], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--locked"], cwd=ROOT, check=True)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 

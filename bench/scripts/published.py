@@ -84,10 +84,16 @@ def percentiles(rounds: list[Figures]) -> str:
 def throughput(results: Results, loads: Sequence[str]) -> str:
     """With the latency of the first load."""
     columns = ["load", "laminarmq", "Kafka", "times Kafka", "processor time, µs", "memory, MiB"]
-    rows = ([f"`{load}`", *comparison(results[full_name(load)], "kafka")] for load in loads)
+    rows = [[f"`{load}`", *comparison(results[full_name(load)], "kafka")] for load in loads]
+    floors = [results[full_name(load)].get("limit") for load in loads]
+    if any(floors):
+        columns.append("the floor")
+        for row, floor in zip(rows, floors, strict=True):
+            row.append(median(floor, "rate") if floor else "")
     first = results[full_name(loads[0])]
+    note = "The floor is a program that only checksums and syncs the same requests. " if any(floors) else ""
     return (
-        f"{table(columns, rows)}\n\nThe [latency](#latency) of `{loads[0]}` is {percentiles(first['laminarmq'])} ms, "
+        f"{table(columns, rows)}\n\n{note}The [latency](#latency) of `{loads[0]}` is {percentiles(first['laminarmq'])} ms, "
         f"and with Kafka {percentiles(first['kafka'])} ms."
     )
 
@@ -205,7 +211,7 @@ def synced_jobs_headline(results: Results) -> str:
 def against_kafka(
     loads: Sequence[str], minutes: int, text: Callable[[Results], str], headline: Callable[[Results], str]
 ) -> Section:
-    return Section("peers", [full_name(load) for load in loads], ["kafka"], minutes, text, headline)
+    return Section("peers", [full_name(load) for load in loads], ["kafka", "limit"], minutes, text, headline)
 
 
 # By the name in their markers, in the order of a run: the program with the longest sections is the last.

@@ -1,8 +1,10 @@
 """The rounds of bench/peers: their length, their figures, and the warm-up before them."""
 
+import os
 import statistics
 import sys
 from collections.abc import Callable
+from pathlib import Path
 
 from processes import Failed
 
@@ -18,6 +20,29 @@ WARM_UP_SECONDS_MAX = 900
 WINDOW_STEPS = 3
 # A smaller gain between the two counts as noise.
 GAIN_MIN = 1.03
+# A round is repeated if the host of this virtual machine has taken a larger part of the processors' time.
+STOLEN_MAX = 0.03
+REPETITIONS_MAX = 2
+
+
+def stolen_and_all_ticks() -> tuple[int, int]:
+    # The columns after that of `steal` are parts of earlier ones.
+    ticks = [int(column) for column in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[-1], sum(ticks)
+
+
+def undisturbed(measure: Callable[[], Figures]) -> Figures:
+    """Returns the first round that the host has hardly disturbed, or else the last one. `stolen` is the part that it took."""
+    for _ in range(1 + REPETITIONS_MAX):
+        # No system pays for the write-back of another one.
+        os.sync()
+        stolen_before, all_before = stolen_and_all_ticks()
+        figures = measure()
+        stolen, everything = stolen_and_all_ticks()
+        figures["stolen"] = (stolen - stolen_before) / max(1, everything - all_before)
+        if figures["stolen"] <= STOLEN_MAX:
+            break
+    return figures
 
 
 def is_improving(steps: list[Figures]) -> bool:

@@ -517,11 +517,17 @@ class Nats(System):
 
 
 class Limit(System):
-    """Programs that only move the same bytes between sockets and files. With many partitions, they still write one file."""
+    """Programs that only move the same bytes between sockets and files. With many partitions, they write one file unless they sync."""
+
+    @staticmethod
+    def install() -> None:
+        subprocess.run(["cargo", "build", "--release", "--locked", "-p", "laminarmq-bench", "--bins"], cwd=ROOT, check=True)
 
     @staticmethod
     def supports(load):
-        return load.mode != "tail" and not load.defaults and (load.replicas == 1 or load.is_large and load.sync)
+        if load.defaults:
+            return load.replicas == 1 and load.sync and not (load.java or load.tool or load.rate or load.all_sync)
+        return load.mode != "tail" and (load.replicas == 1 or load.is_large and load.sync)
 
     def switch(self, load: Load) -> None:
         self.kill()
@@ -529,7 +535,7 @@ class Limit(System):
         self.start()
 
     def program(self, name, *arguments):
-        return self.ready(self.spawn(f"{os.path.dirname(BINARY)}/limit-{name}", *arguments, stdout=subprocess.PIPE))
+        return self.ready(self.spawn(f"{TARGET}/release/limit-{name}", *arguments, stdout=subprocess.PIPE))
 
     def start(self):
         if self.load.reads_only:
@@ -540,6 +546,8 @@ class Limit(System):
         load = self.load
         if load.is_lone:
             return self.ready(self.spawn(sys.executable, f"{ROOT}/bench/scripts/lone_sink.py", "sinks", stdout=subprocess.PIPE))
+        if load.sync and load.partitions > 1:
+            return self.program("sink", "--dir", "sinks/0", "--sync", "--partitions", load.partitions)
         flags = (["--sync"] if load.sync else []) + ([] if load.is_large else ["--shared"])
         others = [self.program("sink", "--dir", f"sinks/{node}", *flags) for node in range(1, load.replicas)]
         return self.program("sink", "--dir", "sinks/0", *flags, *(["--to", *others] if others else []))

@@ -1,10 +1,11 @@
 //! Benchmarks that compare the broker and the library with the machine's limit.
 //!
-//! The limit programs are simple on purpose: blocking calls, no preallocation, no reordering, and nothing
+//! The limit programs are simple on purpose: blocking calls, no reordering, and nothing
 //! that a broker could not do as well. They receive (or serve) the same bytes from the same generator, so the
 //! ratio shows the overhead of the broker.
 
 pub mod fan;
+pub mod floor;
 pub mod fresh;
 pub mod generator;
 pub mod log;

@@ -2,12 +2,15 @@
 
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use laminarmq_bench::{exit, fan, serve, shared_sink, sink};
+use laminarmq_bench::floor::Floor;
+use laminarmq_bench::shared_sink::{self, OneFile};
+use laminarmq_bench::{exit, fan, serve, sink};
 
 /// Accepts connections and writes the frames of each connection to a file.
 ///
@@ -29,6 +32,9 @@ struct Options {
     /// Serve all connections with one thread and one file, and sync their frames together.
     #[arg(long, conflicts_with = "to")]
     shared: bool,
+    /// Checksum each frame, sync it in a journal, and write it later to the file of one of this many partitions.
+    #[arg(long, conflicts_with_all = ["to", "shared"], requires = "sync")]
+    partitions: Option<NonZeroUsize>,
 }
 
 fn main() -> ExitCode {
@@ -38,10 +44,16 @@ fn main() -> ExitCode {
 fn run(options: Options) -> io::Result<()> {
     fs::create_dir_all(&options.dir)?;
     let listener = TcpListener::bind(options.listen)?;
-    println!("ready sink={}", listener.local_addr()?);
     let Options { dir, sync, to, .. } = options;
+    let floor = options.partitions.map(|it| Floor::start(&dir, it.get()));
+    let floor = floor.transpose()?;
+    println!("ready sink={}", listener.local_addr()?);
+    if let Some(floor) = floor {
+        return shared_sink::serve(&listener, floor);
+    }
     if options.shared {
-        return shared_sink::serve(&listener, &mut File::create(dir.join("sink.bin"))?, sync);
+        let file = File::create(dir.join("sink.bin"))?;
+        return shared_sink::serve(&listener, OneFile::new(file, sync));
     }
     serve(&listener, move |number, mut stream| {
         stream.set_nodelay(true)?;
