@@ -172,6 +172,22 @@ def test_a_cursor_ends_with_its_records_and_with_its_topic(node):
     assert node.failure("GET", path, cursor=cursor) == (410, "topic_deleted")
 
 
+def test_a_read_without_a_cursor_succeeds_while_its_first_records_are_deleted(node):
+    path = node.create("shrinking")
+    node.append(path, numbered(12))
+    queries = [{"offset": "start"}, {"order": "oldest"}, {"order": "newest"}, {"offset": "-20"}, {"offset": f"@{FIRST_MS}"}]
+    with ThreadPoolExecutor(len(queries) + 1) as pool:
+        for before in range(1, 12):
+            trim = pool.submit(node.call, "POST", "topics/shrinking/trim", {"before": str(before)})
+
+            def read_until_trimmed(query, trim=trim):
+                while not trim.done():
+                    node.get(path, **query)
+                return sorted(it["offset"] for it in node.get(path, **query)["records"])
+
+            assert list(pool.map(read_until_trimmed, queries)) == [list(range(before, 12))] * len(queries)
+
+
 def test_a_long_poll_returns_the_next_record(node):
     path = node.create("polled", 2)
     with ThreadPoolExecutor() as pool:

@@ -33,6 +33,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use laminarmq_admin::Isolation;
 use laminarmq_broker_services::security::access::op;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_metadata::QuotaKey;
 use laminarmq_query::merge::Order;
 
@@ -40,8 +41,11 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 const BYTES: &str = "application/octet-stream";
+/// How often a read without a cursor begins again. Each repetition needs a further deletion.
+const REPEATS_MAX: u32 = 3;
 
 pub(super) struct Headers {
     wants_events: bool,
@@ -127,14 +131,30 @@ pub(super) async fn records(
         call.quota(QuotaKey::Consume).admit(0).await?;
     }
     call.leader_wait = parameters.leader_wait();
-    let cursor = parameters.cursor(&topic, headers.last_event.as_deref())?;
-    let source = parameters.source(topic);
-    let filter = parameters.filter()?;
-    let reader = Reader::open(call, source, cursor, filter, parameters.beginning()).await?;
-    if headers.wants_events {
-        return Ok(Read(stream::events(reader), PhantomData));
+    let last_event = headers.last_event.as_deref();
+    let read = || async {
+        let cursor = parameters.cursor(&topic, last_event)?;
+        let source = parameters.source(Arc::clone(&topic));
+        let filter = parameters.filter()?;
+        let beginning = parameters.beginning();
+        let reader = Reader::open(call.clone(), source, cursor, filter, beginning).await?;
+        if headers.wants_events {
+            return Ok(Read(stream::events(reader), PhantomData));
+        }
+        page(reader, &parameters).await
+    };
+    // The offsets that a read has just found may be deleted before it fetches them. A cursor would miss those records, so it fails.
+    let mut repeats = parameters
+        .given_cursor(last_event)
+        .map_or(REPEATS_MAX, |_| 0);
+    loop {
+        match read().await {
+            Err(problem) if repeats > 0 && problem.is_kafka(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                repeats -= 1;
+            }
+            result => return result,
+        }
     }
-    page(reader, &parameters).await
 }
 
 async fn page(mut reader: Reader, parameters: &Parameters) -> Result<Read<RecordPage>, Problem> {

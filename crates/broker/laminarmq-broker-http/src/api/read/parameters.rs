@@ -129,6 +129,10 @@ impl Parameters {
         }
     }
 
+    pub(super) fn given_cursor<'a>(&'a self, last_event: Option<&'a str>) -> Option<&'a str> {
+        last_event.or(self.cursor.as_deref())
+    }
+
     pub(super) fn cursor(
         &self,
         topic: &TopicImage,
@@ -139,7 +143,7 @@ impl Parameters {
                 "the topic has more than {READ_PARTITIONS_MAX} partitions; read each by itself"
             )));
         }
-        match last_event.or(self.cursor.as_deref()) {
+        match self.given_cursor(last_event) {
             Some(text) => Cursor::parse(text, topic, self.partition),
             None => Ok(Cursor::new(topic, self.partition)),
         }
