@@ -2,8 +2,11 @@
 
 import contextlib
 import http.client
+import platform
+import re
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +15,7 @@ from tests.harness.nodes import LINES
 from tests.harness.waiting import eventually
 
 MEMORY = 256 << 20
+HUGE_PAGES_MODE = Path("/sys/kernel/mm/transparent_hugepage/enabled")
 
 
 @pytest.fixture(scope="module")
@@ -39,6 +43,16 @@ def status(client):
     with client, contextlib.suppress(ConnectionError):
         return int(client.recv(12)[9:] or 0)
     return 0
+
+
+def test_huge_pages_are_allowed_but_not_for_the_heap(small):
+    def is_allowed(process):
+        return "THP_enabled:\t1" in Path(f"/proc/{process}/status").read_text()
+
+    kernel = tuple(map(int, re.findall(r"\d+", platform.release())[:2]))
+    can_limit = is_allowed("self") and (kernel >= (6, 18) or "[madvise]" in HUGE_PAGES_MODE.read_text())
+    assert is_allowed(small.process.pid) == can_limit
+    assert re.search(r"AnonHugePages: +0 kB", Path(f"/proc/{small.process.pid}/smaps_rollup").read_text())
 
 
 def test_large_and_deep_requests_are_refused(small):

@@ -9,6 +9,8 @@ mod apply;
 mod banner;
 mod errors;
 mod exposure;
+#[cfg(target_os = "linux")]
+mod huge_pages;
 pub(crate) mod local_login;
 mod log_queue;
 mod logging;
@@ -77,6 +79,8 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     }
     resolved.settings.broker.limits.descriptors = open_files::raise_limit();
     allocator::tune(resolved.settings.broker.limits.memory);
+    #[cfg(target_os = "linux")]
+    huge_pages::allow_if_advised();
 
     let result =
         run_with(resolved.settings).map_err(|failure| logging::log_failure(failure, format));
