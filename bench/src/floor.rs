@@ -105,7 +105,8 @@ fn write_rounds(mut journal: Target, rounds: &Receiver<(Vec<u8>, Responses)>) ->
 }
 
 fn write_pieces(mut segments: Vec<Target>, pieces: &Receiver<(usize, Vec<u8>)>) -> io::Result<()> {
-    let (mut buffer, mut unsynced_bytes) = (Aligned::default(), 0);
+    let mut buffer = Aligned::default();
+    let mut unsynced_bytes = 0;
     for (partition, piece) in pieces {
         unsynced_bytes += piece.len();
         segments[partition].write(&mut buffer, &[piece])?;

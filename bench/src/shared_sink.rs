@@ -23,7 +23,7 @@ pub trait Store {
     /// If a file fails.
     fn take(&mut self, part: &[u8], is_last: bool) -> io::Result<()>;
 
-    /// Stores what it has taken, and then writes the responses.
+    /// Writes the requests of this round to the files, and then sends their responses.
     ///
     /// # Errors
     /// If a file or a connection fails.

@@ -234,6 +234,7 @@ ECOSYSTEM = [
     with_release("exactly-once", "ci/ecosystem/run exactly-once", *EXACTLY_ONCE),
     with_release("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", *EXACTLY_ONCE),
     with_release("promotions", "ci/ecosystem/run promotions", "ci/ecosystem", *paths.MIRRORS),
+    with_release("counts", "ci/deps valgrind\nbench/counts --check", "bench/counts*", *paths.CORE, *paths.KAFKA),
     with_release("bench-scripts/published", "bench/run --trial", "bench"),
     with_release("bench-scripts/others", BENCH_SCRIPTS, "bench"),
     watching(

@@ -9,15 +9,18 @@ use super::crc32c_array;
 
 const ONE: u32 = 1 << 31;
 
-/// `POWERS[place][digit]` is x to the number of bits in `digit * 256^place` bytes.
-static POWERS: LazyLock<[[u32; 256]; 4]> = LazyLock::new(|| {
-    let mut powers = [[ONE; 256]; 4];
+/// Each digit of a length costs one multiplication. A small batch has one digit in this base, and any length at most three.
+const BASE: usize = 2048;
+
+/// `POWERS[place][digit]` is x to the number of bits in `digit * BASE^place` bytes.
+static POWERS: LazyLock<Vec<[u32; BASE]>> = LazyLock::new(|| {
+    let mut powers = vec![[ONE; BASE]; 3];
     let mut step = ONE >> 8;
     for place in &mut powers {
-        for digit in 1..256 {
+        for digit in 1..BASE {
             place[digit] = multiply(place[digit - 1], step);
         }
-        step = multiply(place[255], step);
+        step = multiply(place[BASE - 1], step);
     }
     powers
 });
@@ -25,9 +28,12 @@ static POWERS: LazyLock<[[u32; 256]; 4]> = LazyLock::new(|| {
 /// The checksum of bytes with the checksum `first`, followed by `second_length` bytes with the checksum `second`.
 pub(super) fn crc32c_combine(first: u32, second: u32, second_length: u32) -> u32 {
     let mut shifted = first;
-    for (digit, powers) in second_length.to_le_bytes().into_iter().zip(&*POWERS) {
-        if digit != 0 {
-            shifted = multiply(shifted, powers[usize::from(digit)]);
+    let mut digits = second_length as usize;
+    for powers in POWERS.iter() {
+        shifted = multiply(shifted, powers[digits % BASE]);
+        digits /= BASE;
+        if digits == 0 {
+            break;
         }
     }
     shifted ^ second
@@ -58,7 +64,7 @@ mod tests {
 
     #[test]
     fn result_is_that_of_the_library() {
-        let lengths = [1, 255, 256, 257, 1129, 65_536, 0x0102_0304, u32::MAX];
+        let lengths = [1, 1129, 2047, 2048, 2049, 1 << 22, 0x0102_0304, u32::MAX];
         for (first, second) in [(0, 0), (1, 2), (u32::MAX, 0xe306_9283), (0x8a91_36aa, 7)] {
             for length in lengths {
                 let expected = ::crc32c::crc32c_combine(first, second, length as usize);

@@ -25,7 +25,7 @@ pub struct SyncTicket<E: LogEnv> {
     pub(super) done: SyncDone,
 }
 
-/// The syncs of a ticket, in their order. Most tickets have one, which needs no allocation.
+/// The syncs that a ticket must run, from first to last. Most tickets have only one, which needs no allocation.
 pub(super) struct Syncs<S> {
     pub(super) first: Option<S>,
     others: Vec<S>,

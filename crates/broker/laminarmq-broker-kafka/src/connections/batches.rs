@@ -17,7 +17,7 @@ use laminarmq_kafka::frame::LEN_BYTES;
 use laminarmq_kafka::single_produce::SingleProduce;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// The first capacity of a run: more than the requests that a producer has in flight by default.
 const RUN_LEN: usize = 8;
@@ -124,13 +124,8 @@ impl Pending<'_> {
         let Ok(count @ 1..) = u32::try_from(requests.len()) else {
             return true;
         };
-        let places = match Arc::clone(&self.places).try_acquire_many_owned(count) {
-            Ok(places) => places,
-            Err(_) => tokio::select! {
-                biased;
-                () = self.queue.closed() => return false,
-                places = Arc::clone(&self.places).acquire_many_owned(count) => places.expect("it is never closed"),
-            },
+        let Some(places) = self.reserve(count).await else {
+            return false;
         };
         let api = ApiKey::Produce;
         let queued = Queued {
@@ -138,5 +133,36 @@ impl Pending<'_> {
             request: Received { api, arrived },
         };
         queued.send_to(self.queue).await
+    }
+
+    /// Waits until this many further requests may be pending. `None`: the writer has ended, and may never return its places.
+    async fn reserve(&self, count: u32) -> Option<OwnedSemaphorePermit> {
+        if let Ok(places) = Arc::clone(&self.places).try_acquire_many_owned(count) {
+            return Some(places);
+        }
+        tokio::select! {
+            biased;
+            () = self.queue.closed() => None,
+            places = Arc::clone(&self.places).acquire_many_owned(count) => places.ok(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wait_for_places_ends_with_the_writer() {
+        let (queue, writer) = mpsc::channel(1);
+        let pending = Pending {
+            queue: &queue,
+            places: Arc::new(Semaphore::new(2)),
+        };
+        let _taken = pending.reserve(2).await.unwrap();
+        let mut waiting = pin!(pending.reserve(1));
+        assert!(poll_immediate(&mut waiting).await.is_none());
+        drop(writer);
+        assert!(matches!(poll_immediate(&mut waiting).await, Some(None)));
     }
 }

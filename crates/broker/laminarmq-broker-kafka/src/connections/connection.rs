@@ -21,6 +21,7 @@ use crate::handlers::{
     self, Answer, FrameMemory, HeaderCheck, Peer, ShareConnection, Started, forwarding,
 };
 use bytes::Bytes;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::movable::Movable;
 use laminarmq_broker_node::base::supervisor::propagate;
@@ -188,7 +189,7 @@ async fn read_requests(
     let mut frames = frames.counting(Arc::clone(&peer.activity));
     let mut pacing = Pacing::new();
     let mut batches = Batches::new(context, &queue);
-    let mut end = pin!(end_of_reading(context, &queue, identity));
+    let mut end = pin!(polled_if_woken(end_of_reading(context, &queue, identity)));
     // Checks for shutdown, reads the clock and wakes the shards once per read from the socket, not once per frame.
     loop {
         let first = tokio::select! {
@@ -202,7 +203,7 @@ async fn read_requests(
         let arrived = context.metrics.now();
         batches.begin(is_alone);
         loop {
-            let (bytes, has_quotas) = (frame.bytes.len(), throttles::is_on(context));
+            let bytes = frame.bytes.len();
             let is_of_login = (session.as_ref()).map_or(Ok(false), |it| it.takes(&frame.bytes));
             let mut api = ApiKey::Produce;
             if matches!(is_of_login, Ok(false))
@@ -210,7 +211,7 @@ async fn read_requests(
             {
                 let (of_client, batch) =
                     batches.receive(peer, (&frame.bytes, frame.memory), &request);
-                if has_quotas {
+                if throttles::is_on(context) {
                     Box::pin(batches.run.add_metered(of_client, peer, request, batch)).await;
                 } else if let Some(rest) = batches.run.add(of_client, request, batch) {
                     batches.pending.complete(rest, arrived).await;
@@ -251,6 +252,12 @@ async fn read_requests(
             return Ok(());
         }
     }
+}
+
+/// A task polls all of its futures whenever one of them wakes it. This spares one that is costly to poll, and rarely ready.
+async fn polled_if_woken<F: Future>(future: F) -> F::Output {
+    let output = FuturesUnordered::from_iter([future]).next().await;
+    output.expect("the set has a future")
 }
 
 /// Waits until the broker stops, the writer ends, or the login is revoked.

@@ -5,6 +5,7 @@
 //! the small responses before it.
 
 use super::login::LoginEnd;
+use crate::handlers::Unanswerable;
 use bytes::{Buf, Bytes};
 use laminarmq_broker_node::base::budget::{Accounts, Reservation};
 use laminarmq_broker_node::base::env::pause;
@@ -34,8 +35,8 @@ pub(crate) enum WriteError {
     BatchGone,
     #[error("cannot write to the socket: {0}")]
     Socket(#[from] io::Error),
-    #[error("{0}")]
-    Refused(String),
+    #[error(transparent)]
+    Refused(Unanswerable),
     #[error(transparent)]
     Login(LoginEnd),
 }
@@ -213,8 +214,7 @@ impl<W: AsyncWrite + Unpin> Link<W> {
     async fn write(&mut self, mut bytes: impl Buf) -> Result<(), WriteError> {
         for _ in 0..std::mem::take(&mut self.zeros_sent) {
             if bytes.try_get_u8() != Ok(0) {
-                let reason = "the response to a delayed produce request is too long; send fewer partitions in a request";
-                return Err(WriteError::Refused(reason.to_owned()));
+                return Err(WriteError::Refused(Unanswerable::TooLong));
             }
         }
         while bytes.has_remaining() {

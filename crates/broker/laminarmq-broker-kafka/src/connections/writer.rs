@@ -8,12 +8,12 @@
 use super::large_batches;
 use super::login::session::SessionEnd;
 use super::outgoing::{Outgoing, Received, WriteError};
-use crate::handlers::{self, Answer, Peer, Started, produce_single};
+use crate::handlers::produce_single::{self, Unusual};
+use crate::handlers::{self, Answer, Peer, Started, Unanswerable};
 use laminarmq_broker_node::base::movable::in_runtime;
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::Ending;
-use laminarmq_kafka::messages::ProduceResponse;
 use std::future::{Future, poll_fn, ready};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -142,7 +142,7 @@ pub(super) async fn run<W: AsyncWrite + Unpin>(
 }
 
 /// Writes the earlier responses, and returns the error that closes the connection.
-async fn refuse<W: AsyncWrite + Unpin>(reason: String, out: &mut Outgoing<W>) -> WriteError {
+async fn refuse<W: AsyncWrite + Unpin>(reason: Unanswerable, out: &mut Outgoing<W>) -> WriteError {
     let flushed = out.flush().await;
     flushed.err().unwrap_or(WriteError::Refused(reason))
 }
@@ -176,7 +176,7 @@ async fn finish_run<W: AsyncWrite + Unpin>(
     timer: &mut Timer,
 ) -> Result<(), WriteError> {
     for started in run {
-        let finished = match started.try_result() {
+        let unusual = match started.try_result() {
             Some(result) => started.finish(result, context, peer, out.joined()),
             None => {
                 out.flush().await?;
@@ -184,9 +184,9 @@ async fn finish_run<W: AsyncWrite + Unpin>(
                 started.finish(result, context, peer, out.joined())
             }
         };
-        if !matches!(finished, Ok(None)) {
+        if let Some(unusual) = unusual {
             // Boxed, so that other connections do not hold its state.
-            Box::pin(finish_unusual(started, finished, out, context, peer)).await?;
+            Box::pin(finish_unusual(started, unusual, out, context, peer)).await?;
         }
         if out.answered(received) {
             out.flush().await?;
@@ -198,17 +198,17 @@ async fn finish_run<W: AsyncWrite + Unpin>(
 
 async fn finish_unusual<W: AsyncWrite + Unpin>(
     started: &produce_single::Started,
-    finished: Result<Option<Box<ProduceResponse>>, String>,
+    unusual: Unusual,
     out: &mut Outgoing<W>,
     context: &NodeContext,
     peer: &Peer,
 ) -> Result<(), WriteError> {
-    let added = match finished {
-        Ok(Some(mut response)) => {
+    let added = match unusual {
+        Unusual::Response(mut response) => {
             wait(out, started.add_leader_hint(&mut response, context, peer)).await?;
             started.put(&response, context, out.joined())
         }
-        other => other.map(drop),
+        Unusual::FailedSilently(error) => Err(Unanswerable::FailedSilently(error)),
     };
     match added {
         Ok(()) => Ok(()),

@@ -45,8 +45,8 @@ use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 use laminarmq_types::features::FeatureLevel;
 pub(crate) use peer::Peer;
 pub(crate) use queues::{ShareConnection, ShareSessions};
-pub(crate) use response::Answer;
-use response::{Response, encode, unwritable};
+pub(crate) use response::{Answer, Unanswerable};
+use response::{Response, encode};
 use std::pin::Pin;
 use table::Turn;
 use timeouts::{change_wait_of, wait_of};
@@ -133,7 +133,7 @@ pub(crate) async fn finish(
     peer: &Peer,
     started: Started,
     timer: &mut Timer,
-) -> Result<Option<Answer>, String> {
+) -> Result<Option<Answer>, Unanswerable> {
     let response = match started {
         Started::Handled(response) => response,
         Started::Deferred(header, request, memory) => {
@@ -163,7 +163,7 @@ pub(crate) async fn finish(
             encode(node, &header, &response).map(Answer::from)
         }
     };
-    answer.map(Some).map_err(|error| unwritable(&error))
+    Ok(Some(answer?))
 }
 
 /// The handler is boxed, so an idle connection does not hold its state.

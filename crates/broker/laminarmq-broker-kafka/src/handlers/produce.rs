@@ -239,7 +239,7 @@ pub(super) async fn finish(
     metrics: &Metrics,
     started: Started,
     timer: &mut Timer,
-) -> Result<Option<ProduceResponse>, String> {
+) -> Result<Option<ProduceResponse>, super::Unanswerable> {
     let Started {
         wants_answer,
         wait,
@@ -269,7 +269,7 @@ pub(super) async fn finish(
     if !wants_answer {
         let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
         return match (0..partitions).find_map(|_| next().err()) {
-            Some(error) => Err(failed_silently(&error)),
+            Some(error) => Err(super::Unanswerable::FailedSilently(Box::new(error))),
             None => Ok(None),
         };
     }
@@ -288,11 +288,6 @@ pub(super) async fn finish(
         responses,
         ..ProduceResponse::default()
     }))
-}
-
-/// The reason for closing the connection of a client that expects no response.
-pub(super) fn failed_silently(error: &ProduceError) -> String {
-    format!("a produce request with acks=0 failed: {error}")
 }
 
 impl StartedPartition {

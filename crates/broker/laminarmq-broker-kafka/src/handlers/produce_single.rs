@@ -1,8 +1,8 @@
 //! Fast path for Produce requests with a single batch, the most common case: like [`super::produce`],
 //! without the nested lists of topics and partitions.
 
-use super::produce::{Produced, StartedPartition, failed_silently, permit_to_write, wait_max};
-use super::{Peer, encode, leader_hints, unwritable};
+use super::produce::{Produced, StartedPartition, permit_to_write, wait_max};
+use super::{Peer, Unanswerable, encode, leader_hints};
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::net::Timer;
 use laminarmq_broker_services::partitions::{PartitionService, ProduceError, Sent, Wait};
@@ -24,11 +24,25 @@ pub(crate) struct Started {
     partition: StartedPartition,
 }
 
+/// What [`Started::finish`] leaves to its caller.
+pub(crate) enum Unusual {
+    /// It has an error, duplicates or a throttle time.
+    Response(Box<ProduceResponse>),
+    /// The client expects no response, so only the end of the connection can tell it.
+    FailedSilently(Box<ProduceError>),
+}
+
+/// The metadata and the wall clock, as several requests see them.
+struct View {
+    image: Arc<Image>,
+    now_ms: i64,
+}
+
 /// Requests that arrived together. They share one look at the metadata and the clock, and one input for each shard.
 #[derive(Default)]
 pub(crate) struct Run {
-    /// With the wall clock, in milliseconds. It is taken again after each wait.
-    view: Option<(Arc<Image>, i64)>,
+    /// It is taken again after each wait.
+    view: Option<View>,
     has_waited: bool,
     /// It must be sent before any other request begins, and before the connection waits for anything.
     handover: Handover,
@@ -50,12 +64,15 @@ impl Run {
         impl Future<Output = Started> + use<'a>,
         &'a mut Vec<Started>,
     )> {
-        let (node, context) = (context.node, context.with_request("Produce"));
+        let node = context.node;
+        let context = context.with_request("Produce");
         if self.has_waited {
             self.view = None;
         }
-        let (image, now_ms) =
-            &*(self.view).get_or_insert_with(|| (node.image(), node.env.now_ms()));
+        let View { image, now_ms } = &*self.view.get_or_insert_with(|| View {
+            image: node.image(),
+            now_ms: node.env.now_ms(),
+        });
         let name = match request.to.topic_id() {
             Some(id) => image.topic_by_id(id).map(|it| &*it.topic.name),
             None => Some(request.topic_name),
@@ -128,8 +145,7 @@ impl Started {
         result.unwrap_or(Err(ProduceError::TimedOut))
     }
 
-    /// Appends the usual response to `out`, unless the client expects none. Returns any other one, for [`Self::put`]. An error closes
-    /// the connection.
+    /// Appends the usual response to `out`, unless the client expects none.
     #[inline]
     pub(crate) fn finish(
         &self,
@@ -137,10 +153,10 @@ impl Started {
         node: &NodeContext,
         peer: &Peer,
         out: &mut Vec<u8>,
-    ) -> Result<Option<Box<ProduceResponse>>, String> {
+    ) -> Option<Unusual> {
         self.partition.count(&node.metrics, &result);
         if self.acks == 0 {
-            return result.map(|_| None).map_err(|it| failed_silently(&it));
+            return result.err().map(|it| Unusual::FailedSilently(Box::new(it)));
         }
         let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
         match result {
@@ -151,9 +167,9 @@ impl Started {
                     self.partition.append_time_ms(&appended),
                     appended.start_offset.0.cast_signed(),
                 );
-                Ok(None)
+                None
             }
-            other => Ok(Some(self.response(other, throttle_time_ms))),
+            other => Some(Unusual::Response(self.response(other, throttle_time_ms))),
         }
     }
 
@@ -187,14 +203,14 @@ impl Started {
         }
     }
 
-    /// Appends a response from [`Self::finish`] to `out`. An error closes the connection.
+    /// Appends the response of an [`Unusual::Response`] to `out`.
     pub(crate) fn put(
         &self,
         response: &ProduceResponse,
         node: &NodeContext,
         out: &mut Vec<u8>,
-    ) -> Result<(), String> {
-        let pieces = encode(node, &self.to.header(), response).map_err(|it| unwritable(&it))?;
+    ) -> Result<(), Unanswerable> {
+        let pieces = encode(node, &self.to.header(), response)?;
         for piece in &pieces {
             out.extend_from_slice(piece);
         }

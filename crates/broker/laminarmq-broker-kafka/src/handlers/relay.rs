@@ -1,6 +1,7 @@
 //! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
 
 use super::produce::{StartedPartition, permit_to_write};
+use super::produce_single::Unusual;
 use super::{
     Answer, FrameMemory, HeaderCheck, Peer, change_wait_of, check_header, finish, forwarding,
     produce_single, start,
@@ -150,11 +151,11 @@ async fn append(
     let started = &mut run.requests[0];
     let result = started.result(&mut Timer::default()).await;
     let mut out = Vec::new();
-    let put = match started.finish(result, node, peer, &mut out) {
-        Ok(Some(response)) => started.put(&response, node, &mut out),
-        finished => finished.map(drop),
-    };
-    if put.is_err() || out.is_empty() {
+    if let Some(Unusual::Response(response)) = started.finish(result, node, peer, &mut out) {
+        let put = started.put(&response, node, &mut out);
+        put.map_err(|_| RelayError::Unconfirmed)?;
+    }
+    if out.is_empty() {
         return Err(RelayError::Unconfirmed);
     }
     Ok(out.into())

@@ -4,9 +4,22 @@ use super::{Peer, produce};
 use bytes::Bytes;
 use laminarmq_broker_node::base::budget::Reservation;
 use laminarmq_broker_node::limits::JOINED_RESPONSE_BYTES_MAX;
-use laminarmq_broker_services::partitions::Origin;
+use laminarmq_broker_services::partitions::{Origin, ProduceError};
 use laminarmq_broker_services::{NodeContext, RequestContext};
 use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
+
+/// Why a request closes its connection instead of getting a response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unanswerable {
+    #[error("a produce request with acks=0 failed: {0}")]
+    FailedSilently(Box<ProduceError>),
+    #[error("cannot encode the response: {0}")]
+    Unencodable(#[from] EncodeError),
+    #[error(
+        "the response to a delayed produce request is too long; send fewer partitions in a request"
+    )]
+    TooLong,
+}
 
 /// An encoded response.
 #[derive(Debug)]
@@ -87,10 +100,6 @@ impl Respond for produce::Started {
         };
         Response::AfterAppends(header, self)
     }
-}
-
-pub(super) fn unwritable(error: &EncodeError) -> String {
-    format!("cannot encode the response: {error}")
 }
 
 /// Encodes a response, and counts its error codes in the metrics.

@@ -51,8 +51,10 @@ impl<O: ShardTypeConfig> Partition<O> {
             return None;
         }
         if let Err(error) = self.admit(&append, out) {
-            let (reply, result) = (append.reply, Err(error));
-            out.push(Output::Appended { reply, result });
+            out.push(Output::Appended {
+                reply: append.reply,
+                result: Err(error),
+            });
             return None;
         }
         let segments = self.replica.log().segments();
@@ -62,7 +64,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         {
             self.replica.roll_next();
         }
-        let (this, stamp) = (next(token), append.batch.producer());
+        let this = next(token);
+        let stamp = append.batch.producer();
         let mut duplicates = DuplicateIds::default();
         let checked = match &append.ids {
             None => self.replica.check_batch(&append.batch),
@@ -78,7 +81,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             Ok(Some(proposed)) => Ok(proposed),
             Ok(None) => (self.replica.enqueue_batch(append.batch, this)).map(|()| Proposed::Queued),
         };
-        let (ack, reply) = (append.ack, append.reply);
+        let Append { ack, reply, .. } = append;
         match proposed {
             Ok(Proposed::Queued) => {
                 if let Some(stamp) = stamp {

@@ -9,7 +9,7 @@ use tokio::sync::mpsc::Permit;
 /// The first capacity of a list: more than the requests that a producer has in flight by default.
 const SEVERAL_LEN: usize = 8;
 
-/// Inputs by shard, in their order. A single one needs no list.
+/// The inputs that wait to be sent, each with its shard. Those for the same shard are joined into an [`Input::Several`].
 #[derive(Default)]
 pub struct Handover(Vec<(usize, ShardInput)>);
 
@@ -91,12 +91,42 @@ fn refuse(input: ShardInput, error: &ShardError) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, validate};
+    use laminarmq_replica::GroupId;
+    use laminarmq_shard::{Ack, Append};
+    use tokio::sync::{mpsc, oneshot};
+
+    #[tokio::test]
+    async fn each_batch_for_a_stopped_shard_gets_an_error() {
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.push(&NewRecord::default()).unwrap();
+        let batch = validate(builder.build(), &BatchLimits::default()).unwrap();
+        let router = Router::new(vec![mpsc::channel(1).0, mpsc::channel(1).0]);
+        let mut handover = Handover::default();
+        let results = [0, 0, 1].map(|shard| {
+            let (reply, result) = oneshot::channel();
+            let append = Append {
+                group: GroupId(1),
+                batch: batch.clone(),
+                ack: Ack::None,
+                roll_before_ms: None,
+                ids: None,
+                reply: reply.into(),
+            };
+            handover.add(shard, Input::Append(append));
+            result
+        });
+        handover.send_to_mailboxes(&router).await;
+        for mut result in results {
+            assert!(matches!(result.try_recv(), Ok(Err(ShardError::Closing))));
+        }
+    }
 
     #[test]
     fn inputs_keep_their_order_in_lists_of_limited_length() {
         let mut handover = Handover::default();
         let input = |number: usize| Input::ReportCompaction {
-            group: laminarmq_replica::GroupId(number as u64),
+            group: GroupId(number as u64),
         };
         handover.add(1, input(0));
         (0..=SHARD_BATCH_LEN).for_each(|number| handover.add(0, input(number)));

@@ -145,7 +145,8 @@ async fn append(
         ProduceError::Refused(error) => error,
         other => ShardError::Unsuitable(other.to_string()),
     };
-    let (mut handover, terms) = (Handover::default(), (Wait::InSync, home.node.env.now_ms()));
+    let mut handover = Handover::default();
+    let terms = (Wait::InSync, home.node.env.now_ms());
     let produced = (home.service()).produce(permit, PARTITION, sent, terms, &mut handover);
     let (appending, rest) = produced.map_err(rejected)?;
     OptionFuture::from(rest)

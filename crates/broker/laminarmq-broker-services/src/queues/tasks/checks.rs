@@ -9,7 +9,7 @@ use crate::queues::reports::QueueReport;
 use crate::queues::signals::SharedPartition;
 use futures_util::{StreamExt, stream};
 use laminarmq_broker_engine::shards::QueueObserver;
-use laminarmq_metadata::Image;
+use laminarmq_metadata::{Image, TopicImage};
 use laminarmq_shard::queues::{Answer, Request};
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -36,7 +36,11 @@ pub async fn check(node: Arc<NodeContext>) {
 }
 
 async fn check_all(node: &NodeContext, image: Arc<Image>) {
-    let checks: Vec<_> = LocalPartition::all(node, &image)
+    let may_be_shared = |topic: &&TopicImage| {
+        topic.settings.queue.is_declared || node.queues.signals.has_share_groups()
+    };
+    let checks: Vec<_> = (image.topics().map(Arc::as_ref).filter(may_be_shared))
+        .flat_map(|topic| LocalPartition::of_topic(node, &image, topic))
         .filter(is_shared)
         .map(check_partition)
         .collect();
@@ -56,8 +60,7 @@ fn is_shared(partition: &LocalPartition<'_>) -> bool {
             .route(partition.id)
             .is_some_and(|route| route.watch.status().has_share_groups)
     };
-    partition.topic.settings.queue.is_declared
-        || partition.node.queues.signals.has_share_groups() && has_groups()
+    partition.topic.settings.queue.is_declared || has_groups()
 }
 
 async fn check_partition(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueReport)> {

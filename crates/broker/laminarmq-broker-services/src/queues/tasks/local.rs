@@ -22,16 +22,21 @@ pub(super) struct LocalPartition<'a> {
 impl<'a> LocalPartition<'a> {
     /// All partitions of the metadata. Those of other nodes refuse requests.
     pub(super) fn all(node: &'a NodeContext, image: &'a Image) -> impl Iterator<Item = Self> {
-        image.topics().flat_map(move |topic| {
-            (0..)
-                .zip(&topic.topic.partitions)
-                .map(move |(number, partition)| Self {
-                    node,
-                    image,
-                    topic,
-                    number,
-                    id: partition.group,
-                })
+        (image.topics()).flat_map(move |topic| Self::of_topic(node, image, topic))
+    }
+
+    pub(super) fn of_topic(
+        node: &'a NodeContext,
+        image: &'a Image,
+        topic: &'a TopicImage,
+    ) -> impl Iterator<Item = Self> {
+        let numbered = (0..).zip(&topic.topic.partitions);
+        numbered.map(move |(number, partition)| Self {
+            node,
+            image,
+            topic,
+            number,
+            id: partition.group,
         })
     }
 
