@@ -20,9 +20,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::time::{Instant, timeout_at};
 
 /// The time within which the host of a client that has left rejects a write.
 const PROBE_WAIT: Duration = Duration::from_millis(200);
+
+/// The longest time for which responses wait for further ones. The batches of one read end on several shards, and often with
+/// consecutive syncs; a write for each of those costs both sides more than this wait.
+const HOLD_MAX: Duration = Duration::from_millis(2);
 
 /// Why no further responses can be written.
 #[derive(Debug, thiserror::Error)]
@@ -71,6 +76,8 @@ pub(super) struct Outgoing<W> {
     joined: Vec<u8>,
     /// The requests whose responses are in `joined`, and requests without a response.
     answered: Vec<(ApiKey, Moment)>,
+    /// Set once the responses in `joined` have begun to wait for further ones.
+    held_until: Option<Instant>,
 }
 
 /// Writes to a client, and tells its accounts how long that takes.
@@ -101,6 +108,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             activity,
             joined: Vec::new(),
             answered: Vec::new(),
+            held_until: None,
         }
     }
 
@@ -172,8 +180,24 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             || self.answered.len() >= JOINED_RESPONSES_MAX
     }
 
+    /// Waits for the result of a further response. The buffered ones are written once they have waited for [`HOLD_MAX`] in all.
+    pub(super) async fn hold_during<F: Future + Unpin>(
+        &mut self,
+        mut result: F,
+    ) -> Result<F::Output, WriteError> {
+        if !self.joined.is_empty() {
+            let until = *(self.held_until).get_or_insert_with(|| Instant::now() + HOLD_MAX);
+            if let Ok(result) = timeout_at(until, &mut result).await {
+                return Ok(result);
+            }
+            self.flush().await?;
+        }
+        Ok(result.await)
+    }
+
     /// Writes all buffered responses.
     pub(super) async fn flush(&mut self) -> Result<(), WriteError> {
+        self.held_until = None;
         if !self.joined.is_empty() {
             self.activity.client.record_sent(self.joined.len() as u64);
             self.link.write(self.joined.as_slice()).await?;

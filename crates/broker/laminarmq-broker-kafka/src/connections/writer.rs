@@ -1,6 +1,7 @@
 //! Writes the responses of one connection, in request order.
 //!
-//! - Responses that are ready are written together. All of them are written before the connection waits for anything.
+//! - Responses that are ready are written together. All of them are written before the connection waits for anything but the
+//!   results of batches that arrived together with them.
 //! - A fetch that waits for records (long poll) ends early when another request, other than a fetch, is queued after
 //!   it. So a request that a client sends over the same connection as its fetches does not wait for their
 //!   `max_wait_ms`.
@@ -167,7 +168,7 @@ async fn send<W: AsyncWrite + Unpin>(
     .await
 }
 
-/// Adds the responses to produce requests with one batch each. None waits for the result of a later one.
+/// Adds the responses to produce requests with one batch each. They wait a little for each other, to share a write.
 async fn finish_run<W: AsyncWrite + Unpin>(
     (run, received): (&mut [produce_single::Started], Received),
     out: &mut Outgoing<W>,
@@ -175,16 +176,17 @@ async fn finish_run<W: AsyncWrite + Unpin>(
     peer: &Peer,
     timer: &mut Timer,
 ) -> Result<(), WriteError> {
-    for started in run {
-        let unusual = match started.try_result() {
-            Some(result) => started.finish(result, context, peer, out.joined()),
-            None => {
+    for (number, started) in run.iter_mut().enumerate() {
+        let result = match started.try_result() {
+            Some(result) => result,
+            // The earlier requests came with another read, so their sync was an earlier one.
+            None if number == 0 => {
                 out.flush().await?;
-                let result = started.result(timer).await;
-                started.finish(result, context, peer, out.joined())
+                started.result(timer).await
             }
+            None => out.hold_during(pin!(started.result(timer))).await?,
         };
-        if let Some(unusual) = unusual {
+        if let Some(unusual) = started.finish(result, context, peer, out.joined()) {
             // Boxed, so that other connections do not hold its state.
             Box::pin(finish_unusual(started, unusual, out, context, peer)).await?;
         }

@@ -108,6 +108,23 @@ async fn small_responses_are_batched() {
     assert_eq!(fixture.out.activity.client.bytes_sent(), 11);
 }
 
+#[tokio::test(start_paused = true)]
+async fn responses_wait_for_further_ones_for_a_limited_time() {
+    let mut fixture = Fixture::new();
+    let result_after = |time| Box::pin(pause(time));
+    // The second round shows that a write renews the time.
+    for _ in 0..2 {
+        fixture.push(&[b"one"]).await;
+        let soon = result_after(HOLD_MAX / 2);
+        fixture.out.hold_during(soon).await.unwrap();
+        assert!(fixture.writes.take().is_empty());
+        fixture.push(&[b"two"]).await;
+        let too_late = result_after(HOLD_MAX);
+        fixture.out.hold_during(too_late).await.unwrap();
+        assert_eq!(fixture.writes.take(), [b"onetwo"]);
+    }
+}
+
 #[tokio::test]
 async fn large_response_is_written_immediately_and_in_order() {
     let mut fixture = Fixture::new();
